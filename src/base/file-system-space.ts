@@ -13,7 +13,7 @@ export interface MeasuredSpace {
   /** The space that an ordinary user may still fill. */
   freeBytes: number
   /**
-   * False if the file system reports no size, or an impossible one. Both figures are then {@link UNKNOWN_FREE_BYTES}, so
+   * False if the file system reports no size, or counts in an unknown unit. Both figures are then {@link UNKNOWN_FREE_BYTES}, so
    * that a check for free space passes. They must not be shown to a user.
    */
   isKnown: boolean
@@ -27,10 +27,18 @@ const UNKNOWN: MeasuredSpace = {
 
 /** The `f_type` of FUSE and virtiofs, whose servers choose the two units independently. */
 const FUSE_TYPE = 0x65735546
+/** A transfer size up to this is taken for the block size. The known mismatches all have far larger ones. */
+const PAGE_BYTES = 4096
 const STAT_TIMEOUT_MS = 5_000
+const STAT_RETRY_MS = 60_000
+/** Elastic file systems report 8 EiB. Sizes are cut to this, so that their sums stay exact. */
+const BYTES_MAX = 2 ** 50
 
 /** The results of stat(1) by path. An entry is valid while the file system reports the same `bsize`. */
-const askedUnits = new Map<string, { bsize: number; unitBytes: number | undefined }>()
+const askedUnits = new Map<
+  string,
+  { bsize: number; unitBytes: number | undefined; validUntilMs: number }
+>()
 
 /** Measures the file system that contains `path`. @throws the error of the system, such as ENOENT */
 export async function fileSystemSpace(path: string): Promise<MeasuredSpace> {
@@ -44,26 +52,27 @@ export function fileSystemSpaceSync(path: string): MeasuredSpace {
 
 function spaceOf(path: string, stats: StatsFs & { frsize?: number }): MeasuredSpace {
   const { blocks, bavail, bsize, frsize, type } = stats
-  const mayDiffer = process.platform === 'linux' && type === FUSE_TYPE
+  const mayDiffer = process.platform === 'linux' && type === FUSE_TYPE && bsize > PAGE_BYTES
   const unitBytes = frsize || (mayDiffer ? askUnit(path, bsize) : bsize)
   // When root has used a part of its reserve, BSD systems report a negative count, which arrives unsigned.
   const freeBlocks = bavail >= 2 ** 63 ? 0 : Math.max(0, bavail)
-  if (!unitBytes || blocks <= 0 || freeBlocks > blocks) return UNKNOWN
-  const totalBytes = blocks * unitBytes
-  if (!Number.isSafeInteger(totalBytes)) return UNKNOWN
-  return { totalBytes, freeBytes: freeBlocks * unitBytes, isKnown: true }
+  // Some FUSE file systems know only their free space.
+  const totalBlocks = Math.max(blocks, freeBlocks)
+  if (!unitBytes || totalBlocks <= 0) return UNKNOWN
+  const bytesOf = (count: number) => Math.min(count * unitBytes, BYTES_MAX)
+  return { totalBytes: bytesOf(totalBlocks), freeBytes: bytesOf(freeBlocks), isKnown: true }
 }
 
 /** Reads `f_frsize` with the stat(1) of coreutils or BusyBox, once per path. Returns undefined if that fails. */
 function askUnit(path: string, bsize: number): number | undefined {
   const asked = askedUnits.get(path)
-  if (asked?.bsize === bsize) return asked.unitBytes
+  if (asked?.bsize === bsize && performance.now() < asked.validUntilMs) return asked.unitBytes
   const { spawnSync } = process.getBuiltinModule('node:child_process')
   const options = { encoding: 'utf8', timeout: STAT_TIMEOUT_MS } as const
-  const { stdout, error } = spawnSync('stat', ['-f', '-c', '%S', '--', path], options)
+  const { stdout } = spawnSync('stat', ['-f', '-c', '%S', '--', path], options)
   const unitBytes = Number(stdout) || undefined
-  // Other failures may be temporary, such as a timeout or too little memory for a new process.
-  const isFinal = error === undefined || (error as NodeJS.ErrnoException).code === 'ENOENT'
-  if (isFinal) askedUnits.set(path, { bsize, unitBytes })
+  // A failure may be temporary, such as a timeout or too little memory for a new process.
+  const validUntilMs = unitBytes === undefined ? performance.now() + STAT_RETRY_MS : Infinity
+  askedUnits.set(path, { bsize, unitBytes, validUntilMs })
   return unitBytes
 }

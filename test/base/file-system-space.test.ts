@@ -27,22 +27,35 @@ test.runIf(process.platform === 'linux')(
     vi.stubEnv('PATH', bin)
     onTestFinished(() => void vi.unstubAllEnvs())
     const virtiofs = { type: FUSE, bsize: 2 ** 20 }
-    expect(await measure(virtiofs)).toMatchObject({ isKnown: false })
+    const failing = tempDir()
+    expect(await measure(virtiofs, failing)).toMatchObject({ isKnown: false })
+    expect(await measure({ type: FUSE })).toEqual(MEASURED)
 
     const script = `#!/bin/sh\necho call >>${bin}/calls\necho 4096\n`
     writeFileSync(join(bin, 'stat'), script, { mode: 0o755 })
     for (const _ of ['asked', 'remembered']) expect(await measure(virtiofs, bin)).toEqual(MEASURED)
     expect(readFileSync(join(bin, 'calls'), 'utf8')).toBe('call\n')
+
+    // A failure is remembered for a minute only.
+    expect(await measure(virtiofs, failing)).toMatchObject({ isKnown: false })
+    const later = vi.spyOn(performance, 'now').mockReturnValue(performance.now() + 60_000)
+    onTestFinished(() => later.mockRestore())
+    expect(await measure(virtiofs, failing)).toEqual(MEASURED)
   },
 )
 
 test.each([
   ['no blocks', { blocks: 0, bavail: 0 }],
   ['no block size', { bsize: 0 }],
-  ['8 EiB', { blocks: 2 ** 51, bavail: 2 ** 51 }],
-  ['more free blocks than blocks', { bavail: 1001 }],
 ])('a file system that reports %s has an unknown size, and is not full', async (_, stats) => {
   expect(await measure(stats)).toMatchObject({ isKnown: false, freeBytes: 2 ** 50 })
+})
+
+test.each([
+  ['8 EiB, as Amazon EFS does', { blocks: 2 ** 51, bavail: 2 ** 51 }, 2 ** 50],
+  ['only its free blocks', { blocks: 0 }, 40_960],
+])('a file system that reports %s can be filled', async (_, stats, bytes) => {
+  expect(await measure(stats)).toEqual({ totalBytes: bytes, freeBytes: bytes, isKnown: true })
 })
 
 test('a negative count of free blocks means that the disk is full', async () => {
