@@ -80,6 +80,18 @@ test('a data directory and its key are created without hard links and chmod', as
 })
 
 test.skipIf(process.platform === 'win32')(
+  'a data directory that stays open because it belongs to another user gets a warning',
+  async () => {
+    const root = tempDir()
+    await fs.chmod(root, 0o777)
+    failCall('chmod', 'EPERM')
+    const dir = await DataDir.open(root, { create: true })
+    cleanUp(() => dir.close())
+    expect(dir.exposure?.hint).toContain('chown')
+  },
+)
+
+test.skipIf(process.platform === 'win32')(
   'a key that stays readable is refused unless its file system has no permissions, and is never called corrected',
   async () => {
     const path = join(tempDir(), 'identity.key')

@@ -14,7 +14,7 @@ import {
 } from '../../base/index.js'
 import { checkDiskFormat, diskIdOf, eraseDisk, otherDisks } from './disk-list.js'
 import { makeRoom } from './disk-space.js'
-import { PROBE_FOLDER, probeFileSystem } from './file-system-probe.js'
+import { exposureByOwner, PROBE_FOLDER, probeFileSystem } from './file-system-probe.js'
 import { LockFile } from './lock-file.js'
 import { makePrivate } from './private-folder.js'
 
@@ -129,7 +129,8 @@ export class DataDir {
     try {
       await makeRoom(paths.disk)
       await makePrivate(paths.root)
-      const { exposure } = await probeFileSystem(paths.root)
+      const probed = await probeFileSystem(paths.root)
+      const exposure = probed.exposure ?? (await exposureByOwner(paths.root))
       const warning = await checkVersion(paths, create)
       return new DataDir(paths, lock, { warning, exposure })
     } catch (error) {
@@ -259,7 +260,7 @@ async function makeRoot(path: string): Promise<void> {
   }
 }
 
-/** FAT and some network drives reject `chmod`. The probe then reports that the directory is not private. */
+/** FAT and some network drives reject `chmod`, as does a folder of another user. `open` then reports that the directory is not private. */
 function unlessUnsupported(error: NodeJS.ErrnoException): void {
   if (!['EPERM', 'ENOSYS', 'ENOTSUP'].includes(error.code ?? '')) throw error
 }

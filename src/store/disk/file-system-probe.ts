@@ -9,7 +9,7 @@
  */
 import { chmod, mkdir, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import { DpsError } from '../../base/index.js'
+import { DpsError, shellWord } from '../../base/index.js'
 import { remedyFor, tryLevel } from '../../leveldb/index.js'
 import { mountOf } from './mount-of.js'
 
@@ -68,6 +68,16 @@ async function exposureOf(folder: string): Promise<DpsError> {
     {
       hint: 'mount it for one user only (exFAT, NTFS: uid=USER,umask=077), or use a file system with Unix permissions, such as ext4, XFS, Btrfs or APFS',
     },
+  )
+}
+
+/** Returns a warning if a folder is still open to all users after `makePrivate`, because it belongs to another one. */
+export async function exposureByOwner(folder: string): Promise<DpsError | undefined> {
+  if (!(await isOpenToOthers(folder))) return undefined
+  return new DpsError(
+    'FAILED_PRECONDITION',
+    `${folder} can't be made private, so other users of this machine could read or replace the files there`,
+    { hint: `give it to the user that runs the node: chown USER ${shellWord(folder)}` },
   )
 }
 
