@@ -1,4 +1,5 @@
 import { randomBytes } from 'node:crypto'
+import { promises as fs } from 'node:fs'
 import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Level } from 'level'
@@ -72,22 +73,24 @@ test('chunk log: a barrier flushes small records when they take 8 MiB', async ()
   expect(found).toEqual([0, 1, 1])
 })
 
-test('chunk log: a large memtable is flushed when writes pause, and a small one is not', async () => {
-  const [large, small] = [await openLog(), await openLog()]
+test.for([
+  { mib: 9, freeMib: 100, isFlushed: true },
+  { mib: 7, freeMib: 100, isFlushed: false },
+  { mib: 9, freeMib: 10, isFlushed: false },
+])('chunk log: when writes pause, a large memtable is flushed if it fits: %j', async (given) => {
+  const { log, path } = await openLog()
+  const space = { type: 0, bsize: MIB, blocks: 1000, bavail: given.freeMib }
+  const statfs = vi.spyOn(fs, 'statfs').mockResolvedValue(space as never)
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
   cleanUp(() => void vi.useRealTimers())
-  for (const [{ log }, mib] of [
-    [small, 7],
-    [large, 9],
-  ] as const) {
-    await log.append(Array.from({ length: mib }, () => record(log, new Uint8Array(MIB))))
-    await log.sync()
-  }
-  expect(await tables(large.path)).toBe(0)
-  vi.advanceTimersByTime(4000)
+  cleanUp(() => statfs.mockRestore())
+  await log.append(Array.from({ length: given.mib }, () => record(log, new Uint8Array(MIB))))
+  await log.sync()
+  expect(await tables(path)).toBe(0)
+  await vi.advanceTimersByTimeAsync(4000)
   // Waits for the flush.
-  for (const { log } of [large, small]) await log.sync()
-  expect([await tables(large.path), await tables(small.path)]).toEqual([1, 0])
+  await log.sync()
+  expect(await tables(path)).toBe(given.isFlushed ? 1 : 0)
 })
 
 test('chunk log: with the smallest budget, writes that a flush may overtake count for the next log', async () => {

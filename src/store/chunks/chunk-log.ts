@@ -4,7 +4,13 @@
  * Because keys only grow, LevelDB's tables never overlap, and its compactions are renames. So
  * this class only appends. The exception is a reclaim, which pauses all writes meanwhile.
  */
-import { type AbortOptions, DpsError, memoryFor, SerialQueue } from '../../base/index.js'
+import {
+  type AbortOptions,
+  DpsError,
+  fileSystemSpace,
+  memoryFor,
+  SerialQueue,
+} from '../../base/index.js'
 import { type Digest, MAX_CHUNK_BYTES } from '../../content/index.js'
 import { fileBytes, type LevelDb, levelError, listTables } from '../../leveldb/index.js'
 import type { PartOfChunk } from './chunk-store.js'
@@ -209,10 +215,14 @@ export class ChunkLog {
   }
 
   #flushWhenIdle(): void {
-    this.#idleFlush ??= setTimeout(() => {
-      // The next write reports a failure.
-      if (this.#appendedBytes > SMALL_BYTES_MAX) this.flush().catch(() => {})
-    }, IDLE_FLUSH_MS).unref()
+    const flush = async () => {
+      if (this.#appendedBytes <= SMALL_BYTES_MAX) return
+      // A flush that runs out of space would make LevelDB refuse all writes.
+      const { freeBytes } = await fileSystemSpace(this.#path)
+      if (freeBytes > 2 * this.#appendedBytes) await this.flush()
+    }
+    // The next write reports a failure.
+    this.#idleFlush ??= setTimeout(() => flush().catch(() => {}), IDLE_FLUSH_MS).unref()
     this.#idleFlush.refresh()
   }
 
