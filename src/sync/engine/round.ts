@@ -3,6 +3,7 @@ import {
   type AbortOptions,
   DpsError,
   forEachConcurrently,
+  isMemoryTight,
   type MonotonicClock,
   toDpsError,
   yieldEvery,
@@ -25,6 +26,8 @@ const SMALL_FILE_BYTES = 512 * 1024
 /** A batch of small files has at most this many. */
 const BATCH_FILES = 256
 const BATCHES_AT_ONCE = 3
+/** Each file on its way takes about 25 kB in the node, so a tight memory budget allows one small batch at a time. */
+const TIGHT_BATCH_FILES = 128
 /** Each of them mostly waits for its `fsync`. */
 const WRITES_AT_ONCE = 8
 const VERIFIED_AT_ONCE = 4
@@ -232,16 +235,19 @@ export class Round {
     mayBegin = () => true,
   ): Promise<void> {
     let at = 0
+    const [filesMax, atOnce] = isMemoryTight()
+      ? [TIGHT_BATCH_FILES, 1]
+      : [BATCH_FILES, BATCHES_AT_ONCE]
     const next = () => {
       const [from, { side }] = [at, actions[at]!]
       const { bytes } = this.#components.batchSizes[side]
       for (let sum = 0; actions[at]?.side === side; at++) {
-        sum += Math.max(sizeOf(actions[at]!), bytes / BATCH_FILES)
+        sum += Math.max(sizeOf(actions[at]!), bytes / filesMax)
         if (sum > bytes && at > from) break
       }
       return actions.slice(from, at)
     }
-    await forEachConcurrently(BATCHES_AT_ONCE, actions.slice(0, BATCHES_AT_ONCE), async () => {
+    await forEachConcurrently(atOnce, actions.slice(0, atOnce), async () => {
       while (at < actions.length && mayBegin()) await run(next())
     })
   }
