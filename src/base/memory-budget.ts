@@ -3,6 +3,7 @@
  * system do. See docs/decisions/0110-memory-budget.md.
  */
 import { totalmem } from 'node:os'
+import { cgroupMemory } from './cgroup-memory.js'
 
 const MIB = 2 ** 20
 
@@ -75,7 +76,9 @@ export function setDataDiskSize(bytes: number): void {
  * @param bytes 0: half of the machine's memory, but at most 1.5 GiB and the limit of the container or service
  */
 export function setMemoryBudget(bytes: number): void {
-  const automatic = Math.min(AMPLE_BYTES, totalmem() / 2, process.constrainedMemory() || Infinity)
+  // Node.js also knows the limits of other systems, and cgroups that are mounted elsewhere.
+  const limitBytes = Math.min(cgroupMemory().limitBytes, process.constrainedMemory() || Infinity)
+  const automatic = Math.min(AMPLE_BYTES, totalmem() / 2, limitBytes)
   budgetBytes = Math.max(MEMORY_BYTES_MIN, bytes || automatic)
 }
 

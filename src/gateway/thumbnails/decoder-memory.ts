@@ -1,8 +1,7 @@
 /** Decides how much memory a decoder may use, and enforces it where the system reports it. */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { freemem, totalmem } from 'node:os'
-import { memoryBudget } from '../../base/index.js'
-import { cgroupFreeBytes } from './cgroup-memory.js'
+import { cgroupMemory, memoryBudget } from '../../base/index.js'
 
 const MIB = 2 ** 20
 /** Enough for a progressive JPEG of 50 megapixels without chroma subsampling, which must be decoded as a whole. */
@@ -18,7 +17,7 @@ export function decoderMemoryBytes(): number {
   return Math.min(
     DECODER_BYTES_MAX,
     memoryBudget(),
-    FREE_SHARE * Math.min(cgroupFreeBytes(), onMachine),
+    FREE_SHARE * Math.min(cgroupMemory().freeBytes, onMachine),
   )
 }
 

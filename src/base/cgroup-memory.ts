@@ -1,9 +1,9 @@
 /**
- * Reads how much memory the cgroups of this process have left. `process.availableMemory()` counts the page cache as used,
+ * Reads the memory limits of this process's cgroups, and what they have left. `process.availableMemory()` counts the page cache as used,
  * and `process.constrainedMemory()` misses the limits of parent groups, such as a systemd slice or a Kubernetes pod.
  */
 import { readFileSync } from 'node:fs'
-import { posix } from 'node:path'
+import { dirname, join } from 'node:path'
 
 interface Hierarchy {
   /** Finds the path of the group in `/proc/self/cgroup`. */
@@ -31,30 +31,31 @@ const HIERARCHIES: Hierarchy[] = [
 ]
 
 /**
- * Returns the bytes that can be allocated before this process's cgroup, or one above it, reaches its limit. Infinity
- * without cgroups.
+ * Returns the lowest limit of this process's cgroup and those above it, and the bytes that can be allocated before one of
+ * them reaches its limit. Both are Infinity without cgroups.
  *
  * @param read returns the content of a file, or an empty text if it is missing
  */
-export function cgroupFreeBytes(read = readOrEmpty): number {
+export function cgroupMemory(read = readOrEmpty): { limitBytes: number; freeBytes: number } {
   const memberships = read('/proc/self/cgroup')
-  let freeBytes = Infinity
+  let [limitBytes, freeBytes] = [Infinity, Infinity]
   for (const { membership, mountPoint, limitFiles, usage } of HIERARCHIES) {
     const own = membership.exec(memberships)?.[1]
     // In a container, the path may not exist, and the mount point itself is the container's group.
     for (const group of own === undefined ? [] : withAncestors(own)) {
-      const readOfGroup = (name: string) => read(posix.join(mountPoint, group, name))
-      const limits = limitFiles.map((name) => Number(readOfGroup(name)) || Infinity)
+      const readOfGroup = (name: string) => read(join(mountPoint, group, name))
+      const limit = Math.min(...limitFiles.map((name) => Number(readOfGroup(name)) || Infinity))
       const used = [...readOfGroup('memory.stat').matchAll(usage)]
       const usedBytes = used.reduce((sum, [, bytes]) => sum + Number(bytes), 0)
-      freeBytes = Math.min(freeBytes, Math.min(...limits) - usedBytes)
+      limitBytes = Math.min(limitBytes, limit)
+      freeBytes = Math.min(freeBytes, limit - usedBytes)
     }
   }
-  return Math.max(0, freeBytes)
+  return { limitBytes, freeBytes: Math.max(0, freeBytes) }
 }
 
 function withAncestors(group: string): string[] {
-  const parent = posix.dirname(group)
+  const parent = dirname(group)
   return parent === group ? [group] : [group, ...withAncestors(parent)]
 }
 

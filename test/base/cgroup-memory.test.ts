@@ -1,11 +1,12 @@
 import { expect, test } from 'vitest'
-import { cgroupFreeBytes } from '../../src/gateway/thumbnails/cgroup-memory.js'
+import { cgroupMemory } from '../../src/base/index.js'
 
 const V1 = '/sys/fs/cgroup/memory'
 const V2 = '/sys/fs/cgroup'
 
-const freeBytes = (memberships: string, files: Record<string, string>) =>
-  cgroupFreeBytes((path) => (path === '/proc/self/cgroup' ? memberships : (files[path] ?? '')))
+const memory = (memberships: string, files: Record<string, string>) =>
+  cgroupMemory((path) => (path === '/proc/self/cgroup' ? memberships : (files[path] ?? '')))
+const freeBytes = (...given: Parameters<typeof memory>) => memory(...given).freeBytes
 
 test('cgroup v1: the page cache is free, even in a container that sees only its own group', () => {
   const files = {
@@ -23,7 +24,7 @@ test('cgroup v2: the tightest group counts, with the memory of all its processes
     [`${V2}/pod/memory.max`]: '1000\n',
     [`${V2}/pod/memory.stat`]: 'anon 600\nfile 400\nshmem 50\nanon_thp 200\ninactive_anon 9\n',
   }
-  expect(freeBytes('0::/pod/node\n', files)).toBe(350)
+  expect(memory('0::/pod/node\n', files)).toEqual({ limitBytes: 1000, freeBytes: 350 })
   expect(freeBytes('0::/pod/node\n', { ...files, [`${V2}/pod/node/memory.high`]: '200' })).toBe(140)
 })
 
