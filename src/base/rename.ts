@@ -6,7 +6,8 @@
  *   between project quotas, and for a folder in a lower layer of overlayfs. The entry is then moved by copying, like mv(1).
  *
  * In both cases, the target appears completely or not at all. The source is deleted only when its copy is durable, so a
- * crash can leave both. The algorithm is written once, as a generator of its slow steps, which either API then runs.
+ * crash can leave both. It can also leave a part of a source folder, so folders are copied only for callers that allow it.
+ * The algorithm is written once, as a generator of its slow steps, which either API then runs.
  */
 import fs from 'node:fs'
 import { basename, dirname, sep } from 'node:path'
@@ -26,6 +27,8 @@ const UNFINISHED_COPY = /^\.dps-move-[0-9a-f]{8}$/
 type Path = string | Buffer
 
 export interface RenameOptions {
+  /** Set it only if a crash may leave a part of the source beside the complete target. @default a folder fails with EXDEV */
+  mayCopyFolder?: boolean
   /** Runs before each attempt except the first, because time has passed since the caller's checks. It may throw. */
   beforeRetry?: (() => void) | undefined
   /** Runs for each entry that is moved by copying, before it is read and again before the copy gets its name. It may throw. */
@@ -92,6 +95,7 @@ function* renameSteps(from: Path, to: Path, options: RenameOptions): Steps {
     yield* renameWithRetries(from, to, options)
   } catch (error) {
     if (codeOf(error) !== 'EXDEV') throw error
+    if (!options.mayCopyFolder && fs.lstatSync(from).isDirectory()) throw error
     yield* moveByCopying(Buffer.from(from), Buffer.from(to), options)
   }
 }

@@ -67,13 +67,20 @@ describe.each(Object.entries({ renamePath, renamePathSync }))('%s', (_, rename) 
     fs.utimesSync(join(root, 'a/x/empty'), 1e9, 1e9 + 0.125)
     const before = localTree(join(root, 'a/x'))
     system.refusal = betweenFolders
-    await move('a/x', 'b/y')
+    await move('a/x', 'b/y', { mayCopyFolder: true })
     expect(localTree(join(root, 'b/y'))).toEqual(before)
     expect(fs.statSync(join(root, 'b/y/empty'))).toMatchObject({
       mode: 0o100751,
       mtimeMs: expect.closeTo(1e12 + 125, 2),
     })
     expect(['a', 'b'].map((name) => fs.readdirSync(join(root, name)))).toEqual([[], ['f', 'y']])
+  })
+
+  test('copies a folder only for a caller that allows it', async () => {
+    const { root, move } = start({ 'a/x/file': 'x', 'b/file': 'b' })
+    system.refusal = betweenFolders
+    await expect(move('a/x', 'b/x')).rejects.toMatchObject({ code: 'EXDEV' })
+    expect(localTree(root)).toEqual({ 'a/x/file': 'x', 'b/file': 'b' })
   })
 
   test('changes nothing if the source is written to while it is copied', async () => {
@@ -87,17 +94,18 @@ describe.each(Object.entries({ renamePath, renamePathSync }))('%s', (_, rename) 
   })
 })
 
-test('sync does not replace what a program has saved while a rename was blocked', () => {
+test.each(['source', 'target'])('sync keeps a %s that is saved during a blocked rename', (name) => {
   const root = tempDir()
-  writeTree(root, { download: 'new', file: 'old' })
+  const before = { source: 'new', target: 'old' }
+  writeTree(root, before)
   system.refusal = () => {
     system.refusal = () => undefined
-    writeTree(root, { file: 'saved meanwhile' })
+    writeTree(root, { [name]: 'saved meanwhile' })
     return 'EBUSY'
   }
   const disk = new FolderDisk(root, { platform: 'win32' })
-  expect(() => disk.rename('download', 'file')).toThrow(
+  expect(() => disk.rename('source', 'target')).toThrow(
     expect.objectContaining({ code: 'ABORTED' }),
   )
-  expect(localTree(root).file).toBe('saved meanwhile')
+  expect(localTree(root)).toEqual({ ...before, [name]: 'saved meanwhile' })
 })

@@ -178,7 +178,7 @@ export async function writeFolder(
     if (!merge) {
       // `path` may be an empty folder. If it is no longer empty, this fails.
       if (statOf(path) !== undefined) await rmdir(path)
-      await renamePath(root, path)
+      await renamePath(root, path, { mayCopyFolder: true })
       await syncFolder(dirname(path))
     }
   } catch (error) {

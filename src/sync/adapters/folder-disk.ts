@@ -219,15 +219,18 @@ export class FolderDisk implements SyncDisk {
   rename(from: string, to: string): void {
     // The time of a folder in the trash tells when its last file arrived, but a rename on exfat-fuse doesn't set it.
     if (to.startsWith(`${TRASH}/`)) this.setAttributes(dirname(to), { mtimeMs: Date.now() })
-    const replaced = this.stat(to)
+    const checked = [from, to].map((path) => ({ path, before: this.stat(path) }))
     renamePathSync(this.#at(from), this.#at(to), {
       platform: this.#platform,
+      mayCopyFolder: true,
       onProgress: this.#onStat,
       copyAccess,
       checkSource: this.#copyCheck(),
       beforeRetry: () => {
-        const now = this.stat(to)
-        if (now && !(replaced && isSameStamp(now, replaced))) throw changedMeanwhile()
+        for (const { path, before } of checked) {
+          const now = this.stat(path)
+          if (now && !(before && isSameStamp(now, before))) throw changedMeanwhile()
+        }
       },
     })
   }
