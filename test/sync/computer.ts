@@ -141,6 +141,11 @@ export class Computer {
     return this.#sync.pass({ isFull: true, ...options })
   }
 
+  /** Tells the next pass of a change in this folder, as the watcher does. */
+  hint(path: string): void {
+    this.#sync.hint(path)
+  }
+
   /** Makes passes until nothing is waited for. `changes` are those of all of them. */
   async sync(): Promise<PassReport> {
     this.line.traffic = { sent: 0, received: 0 }

@@ -54,3 +54,35 @@ test('the patterns leave nothing behind when the pair ends', async () => {
   await releaseFolder(nas.pair)
   expect(readdirSync(nas.pair.local)).not.toContain('.dps-sync')
 })
+
+test('thumbnails that another computer has uploaded do not keep a removed folder', async () => {
+  const { drive, nas } = await start(NAS_PATTERNS)
+  await drive.put({ 'album/._1.jpg': 'attributes', 'album/@eaDir/1.jpg/thumb.jpg': 'thumbnail' })
+  await nas.sync()
+  nas.remove('album')
+  await expectNoQuestion(nas)
+  expect(readdirSync(nas.pair.local)).not.toContain('album')
+  await expect(drive.stat('album')).rejects.toMatchObject({ code: 'NOT_FOUND' })
+})
+
+test.each(['#recycle', '#snapshot', '._folder'])(
+  '%s in the drive is never removed',
+  async (name) => {
+    const { drive, nas } = await start(NAS_PATTERNS)
+    await drive.put({ [`album/${name}/old`]: 'old' })
+    await nas.sync()
+    nas.remove('album')
+    await expectNoQuestion(nas)
+    expect((await drive.tree())[`album/${name}/old`]).toBe('old')
+  },
+)
+
+test('the unfinished copy of a move is reported, and does not keep a removed folder', async () => {
+  const { drive, nas } = await start(NAS_PATTERNS)
+  nas.write({ 'album/.dps-move-1a2b3c4d/part': 'part' })
+  expect((await nas.sync()).problems).toMatchObject([{ path: 'album/.dps-move-1a2b3c4d' }])
+  expect(await drive.tree()).toEqual(USERS)
+  await peer.client.namespace.removePath({ path: `${drive.path}/album`, recursive: true })
+  expect(await nas.sync()).toMatchObject({ problems: [], pending: 0 })
+  expect(readdirSync(nas.pair.local)).not.toContain('album')
+})

@@ -3,24 +3,101 @@
 import { execFileSync } from 'node:child_process'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
-import { beforeAll, describe, expect, test } from 'vitest'
+import { beforeAll, describe, expect, test, vi } from 'vitest'
 import { openFiles } from '../../src/localfs/index.js'
 import { MIB, randomBytes } from '../support/data.js'
 import { type LocalPeer, startPeer } from '../support/nodes.js'
 import { canMountPool, mergerfsPool } from '../support/pool.js'
 import { cleanUp, tempDir } from '../support/temp.js'
 import { manyFiles, writeTree } from '../support/trees.js'
-import { ask, type ComputerOptions, Drive, expectNoQuestion } from './computer.js'
+import { ask, type ComputerOptions, Drive, expectNoQuestion, systemError } from './computer.js'
 
 const FIRST = manyFiles(12, 'photos/a', 'a')
 const SECOND = { ...manyFiles(2, 'photos/b', 'b'), 'second/file': 'only on the second disk' }
 
-describe.skipIf(!canMountPool())('on mergerfs', () => {
-  let peer: LocalPeer
-  beforeAll(async () => {
-    peer = await startPeer('pool')
+let peer: LocalPeer
+beforeAll(async () => {
+  peer = await startPeer('pool')
+})
+
+describe('on a stand-in for a pool', () => {
+  async function start(settings: ComputerOptions = {}) {
+    const drive = new Drive(peer)
+    const nas = await drive.computer('nas', settings)
+    const layout = { ...nas.disk.layout(), blocks: 2000 }
+    vi.spyOn(nas.disk, 'layout').mockImplementation(() => ({ ...layout }))
+    const unreadable = new Set<string>()
+    const names = nas.disk.names.bind(nas.disk)
+    vi.spyOn(nas.disk, 'names').mockImplementation((path) => {
+      if (unreadable.has(path)) throw systemError('EIO', 'i/o error')
+      return names(path)
+    })
+    nas.write({ ...FIRST, '.dpsignore': 'secret\n', secret: 'secret', 'second/in/file': 'file' })
+    for (const name of ['empty', 'lost+found']) fs.mkdirSync(nas.at(name))
+    await expectNoQuestion(nas)
+    const loseDisk = (...paths: string[]) => {
+      layout.blocks /= 2
+      nas.remove(...paths)
+    }
+    return { drive, nas, unreadable, loseDisk }
+  }
+
+  test.each([
+    { direction: 'upload-only', keepsRemoved: true, choice: undefined, isStopped: false },
+    { direction: 'upload-only', keepsRemoved: true, choice: undefined, isStopped: true },
+    { direction: 'upload-only', keepsRemoved: false, choice: 'merge', isStopped: false },
+    { direction: 'two-way', keepsRemoved: false, choice: 'apply', isStopped: true },
+  ] as const)('asks before it uploads what a lost .dpsignore ignored: %o', async (each) => {
+    const { choice, isStopped, ...settings } = each
+    const { drive, nas, loseDisk } = await start(settings)
+    loseDisk('.dpsignore')
+    if (isStopped) nas.restart()
+    if (choice) {
+      await ask(nas)
+      await nas.answer(choice)
+    }
+    expect((await nas.sync()).halt).toMatchObject({ cause: 'unignored', examples: ['secret'] })
+    expect(await drive.tree()).not.toHaveProperty('secret')
+    await nas.answer('apply')
+    await expectNoQuestion(nas)
+    expect(await drive.tree()).toHaveProperty('secret')
   })
 
+  test('asks about files that turn out to be missing once their folder can be read', async () => {
+    const { nas, unreadable, loseDisk } = await start()
+    unreadable.add('second')
+    loseDisk('second/in/file')
+    await nas.sync()
+    unreadable.clear()
+    nas.hint('second')
+    await nas.pass({ isFull: false })
+    expect(await ask(nas)).toMatchObject({ removed: 1, hasDiskChanged: true })
+  })
+
+  test('a folder that is unreadable and has nothing synced causes no questions', async () => {
+    const { nas, unreadable, loseDisk } = await start()
+    unreadable.add('lost+found')
+    loseDisk()
+    expect(await nas.sync()).toMatchObject({ halt: undefined, retryInMs: undefined })
+    nas.remove('photos/a0')
+    await expectNoQuestion(nas)
+  })
+
+  test.each(['apply', 'merge'] as const)('asks about an empty folder: %s', async (choice) => {
+    const { drive, nas, loseDisk } = await start()
+    loseDisk('empty')
+    expect(await ask(nas)).toMatchObject({ examples: ['empty'], hasDiskChanged: true })
+    await drive.stat('empty')
+    await nas.answer(choice)
+    await expectNoQuestion(nas)
+    const isInDrive = await drive.stat('empty').then(Boolean, () => false)
+    expect([isInDrive, fs.existsSync(nas.at('empty'))]).toEqual(Array(2).fill(choice === 'merge'))
+    nas.remove('photos/a0')
+    await expectNoQuestion(nas)
+  })
+})
+
+describe.skipIf(!canMountPool())('on mergerfs', () => {
   async function start(
     options: Parameters<typeof mergerfsPool>[0] = {},
     { second = SECOND, ...settings }: ComputerOptions & { second?: Record<string, string> } = {},
@@ -46,9 +123,9 @@ describe.skipIf(!canMountPool())('on mergerfs', () => {
     const before = await drive.stat('')
     disk.unmount()
     if (each.isStopped) nas.restart()
-    expect(await ask(nas)).toMatchObject({ removed: 3, hasDiskChanged: true })
+    expect(await ask(nas)).toMatchObject({ removed: 4, hasDiskChanged: true })
     nas.restart()
-    expect(await ask(nas)).toMatchObject({ removed: 3, hasDiskChanged: true })
+    expect(await ask(nas)).toMatchObject({ removed: 4, hasDiskChanged: true })
     expect(nas.files.readStatus(nas.pair.id).message).toContain('a disk may be missing')
     disk.mount()
     // No event tells of it.

@@ -61,11 +61,15 @@ export class LayoutWatch {
     return hasChanged || isDue
   }
 
-  /** Ends the suspicion if nothing is missing. Call it after a scan that has left no folder for later. */
+  /** Ends the suspicion if nothing is missing, or may be. Call it after a scan that has left no folder for later. */
   noteCompleteScan(): void {
     const { facts, tree } = this.#state
     if (!facts.layout?.isSuspect || this.#rescanAtMs !== undefined) return
     for (const { base, local, remote } of tree.unsettled) if (base && remote && !local) return
+    for (const item of tree.incomplete) {
+      const isUnreadable = item.folder!.unreadable !== undefined && tree.has(item, 'local')
+      if (isUnreadable && tree.children(item, 'local').some(({ base }) => base)) return
+    }
     facts.layout.isSuspect = false
     tree.unsaved.add(tree.root)
   }

@@ -5,6 +5,7 @@ import {
   DAY_MS,
   DpsError,
   forEachConcurrently,
+  isUnfinishedMove,
 } from '../../base/index.js'
 import { readableName } from '../../content/index.js'
 import {
@@ -82,6 +83,8 @@ const FOLDER_SYNCS_AT_ONCE = 8
 const QUICKLY_READ_BYTES = 128 * 1024 * 1024
 /** For each item of a plan, its round may run this long before a change ends it. So a long queue is not planned all the time. */
 const UNDISTURBED_MS_PER_ITEM = 0.1
+const UNFINISHED_MOVE =
+  'it is the unfinished copy of a move: delete it, unless that is still running'
 
 export interface SyncEngineComponents {
   disk: SyncDisk
@@ -374,7 +377,10 @@ export class SyncEngine {
     for (const correction of plan.corrections) correct(tree, correction)
     for (const item of merged) correct(tree, { type: 'forget', item })
     if (merged.length + plan.corrections.length > 0) return undefined
-    return { plan, question: exposure ? questionAbout(exposure) : guard.question }
+    const { question } = guard
+    // A lost disk is asked about first, because it may be the cause of the exposure.
+    const asksExposure = exposure && !question?.hasDiskChanged
+    return { plan, question: asksExposure ? questionAbout(exposure) : question }
   }
 
   /** @param plan the last one of a pass */
@@ -446,10 +452,21 @@ export class SyncEngine {
       // A disk may have dropped out during the scan.
       if (layout.needsFullScan()) stale.set(tree.root, true)
     }
+    await this.#notePatterns(pass)
     // Only the first scan of a look has all hints, or lists everything.
     missing.local.update(tree, isFirst && scan.again.size === 0)
     if (stale.size === 0) layout.noteCompleteScan()
     return undefined
+  }
+
+  /** While a disk may be missing, a change of `.dpsignore` is not taken for the user's permission to upload. */
+  async #notePatterns({ state: { tree, facts }, options }: Pass): Promise<void> {
+    const [before = '', now] = [facts.patterns, this.#ignoreRules.filter.patterns]
+    if (now === before) return
+    if (facts.layout?.isSuspect)
+      await this.#ignoreRules.saveLostPatterns(before, options.isDryRun === true)
+    facts.patterns = now
+    tree.unsaved.add(tree.root)
   }
 
   #checkRevision({ state: { facts } }: Pass): Halt | undefined {
@@ -581,6 +598,7 @@ export class SyncEngine {
       isExcluded: (path, isFolder) => this.#ignoreRules.filter.isExcluded(path, isFolder),
       isLitter,
       isSidecar,
+      mayLackDisk: pass.state.facts.layout?.isSuspect === true,
       nameProblem: (name) => disk.nameProblem(name) ?? symbolProblem(name, pass.state.facts.traits),
       isHeld: (item) =>
         failed.isHeld(item) ||
@@ -1045,8 +1063,9 @@ function skippedIn({ state: { tree } }: Pass): SyncProblem[] {
     const { skipped, unreadable } = item.folder!
     if (unreadable) problems.push({ path: tree.pathOf(item, 'local'), reason: unreadable })
     for (const [name, reason] of skipped ?? []) {
-      if (reason !== '')
-        problems.push({ path: tree.pathAt(item, readableName(name), 'local'), reason })
+      if (reason === '' && !isUnfinishedMove(name)) continue
+      const path = tree.pathAt(item, readableName(name), 'local')
+      problems.push({ path, reason: reason || UNFINISHED_MOVE })
     }
   }
   return problems

@@ -4,7 +4,7 @@
  * Before sync changes `.dpsignore` or moves a folder, the patterns that would lose their effect are saved as *former*
  * patterns. A new local entry that only they match is *exposed*, and the pair asks before it uploads one. They are kept
  * in the folder, so that they outlast the database of the pair. The patterns of this computer are saved there in
- * advance, because its settings can be lost or come back from a backup.
+ * advance, because its settings can be lost or come back from a backup. Those that vanish with a disk are saved afterwards.
  */
 import { type SyncItem, type SyncTree, withoutInterimNames } from '../plan/index.js'
 import {
@@ -136,8 +136,12 @@ export class IgnoreRules {
    */
   async saveOwnPatterns(before: readonly string[], isDryRun: boolean): Promise<void> {
     const lists = [...(await this.#formerWithout(before)), this.#selection.ignore ?? []]
-    if (isDryRun) this.#pretended.set(FORMER_FILE, textOf(lists))
-    else await this.#save(lists)
+    await this.#save(lists, isDryRun)
+  }
+
+  /** Saves the patterns that `.dpsignore` has lost as former ones. @param before its text until then */
+  async saveLostPatterns(before: string, isDryRun: boolean): Promise<void> {
+    await this.#save(await this.#formerAfter(this.filter.patterns, before), isDryRun)
   }
 
   /** Goes on as if sync had given `.dpsignore` this text, until {@link endDryRun}. */
@@ -157,8 +161,8 @@ export class IgnoreRules {
       : new PathFilter(patterns, this.#selection)
   }
 
-  async #formerAfter(next: string): Promise<(readonly string[])[]> {
-    const before = PatternList.parse(await this.#text(IGNORE_FILE)).lines
+  async #formerAfter(next: string, previous?: string): Promise<(readonly string[])[]> {
+    const before = PatternList.parse(previous ?? (await this.#text(IGNORE_FILE))).lines
     const former = (await this.#former()).map(({ lines }) => lines)
     return [...former, weakenedLines(before, PatternList.parse(next).lines)]
   }
@@ -172,9 +176,10 @@ export class IgnoreRules {
     return (await this.#text(FORMER_FILE)).split('\n\n').filter(Boolean).map(PatternList.parse)
   }
 
-  async #save(lists: readonly (readonly string[])[]): Promise<void> {
+  async #save(lists: readonly (readonly string[])[], isDryRun = false): Promise<void> {
     const text = textOf(lists)
-    if (text !== (await this.#text(FORMER_FILE))) await this.#local.setText(FORMER_FILE, text)
+    if (isDryRun) this.#pretended.set(FORMER_FILE, text)
+    else if (text !== (await this.#text(FORMER_FILE))) await this.#local.setText(FORMER_FILE, text)
   }
 
   async #text(path: string): Promise<string> {

@@ -171,6 +171,8 @@ export class LocalScan {
     const { tree, filter } = this.#components
     if (this.#listed.has(folder)) return
     this.#listed.add(folder)
+    // No scan has reached the folders below it meanwhile.
+    isDeep ||= folder.folder!.unreadable !== undefined
     const listing = await this.#list(path, folder.inode, folder)
     if (listing === undefined) {
       this.again.set(folder, isDeep)

@@ -118,7 +118,6 @@ export class LossGuard {
       }
       if (this.#asksOn(side)) await this.#reviewSide(losses, side, scope, review)
     }
-    if (this.#mayLackDisk('remote')) this.#holdForLostDisk(review)
     for (const [item, { isAllowed }] of tree.asked) if (!isAllowed) review.held.add(item)
     return review
   }
@@ -149,21 +148,6 @@ export class LossGuard {
 
   #asksOn(side: Side): boolean {
     return this.#components.asks || this.#mayLackDisk(side)
-  }
-
-  /** Holds what else a lost disk would cause: the removal of its empty folders, and uploads that its `.dpsignore` forbids. */
-  #holdForLostDisk({ held, merged }: Review): void {
-    const { tree } = this.#components.state
-    const isMissing = (item?: SyncItem) => item?.base && item.remote && !item.local
-    const isAsking = askedOn(tree, 'remote').length > 0
-    const isMerging = merged.some(isMissing)
-    const lacksPatterns = isMissing(tree.child(tree.root, 'remote', IGNORE_FILE))
-    for (const item of tree.unsettled) {
-      if (lacksPatterns && !item.base && !item.remote) held.add(item)
-      if (!isAsking || !item.folder || !isMissing(item)) continue
-      held.add(item)
-      if (isMerging) merged.push(item)
-    }
   }
 
   async #withoutHousekeeping(losses: SyncItem[], side: Side, scope: ReviewScope, { held }: Review) {

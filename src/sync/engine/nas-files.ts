@@ -1,4 +1,5 @@
 /** The files and folders that a NAS or a Mac adds to a shared folder. New pairs ignore them. */
+import { isUnfinishedMove } from '../../base/index.js'
 
 /** Patterns for the thumbnails and attributes of the files beside them. Without those files, they mean nothing. */
 const SIDECARS = [
@@ -26,7 +27,10 @@ export const NAS_PATTERNS: readonly string[] = [
   '.AppleDesktop',
 ]
 
-/** Whether an ignored entry with this name follows its folder into the local trash, instead of keeping the folder in place. */
-export function isSidecar(name: string): boolean {
-  return SIDECARS.includes(name) || name.startsWith('._')
+/**
+ * Whether an ignored entry with this name follows its folder into the trash, instead of keeping the folder in place. The
+ * unfinished copy of a move does too, because its original was never deleted.
+ */
+export function isSidecar(name: string, isFolder = false): boolean {
+  return SIDECARS.includes(name) || (name.startsWith('._') && !isFolder) || isUnfinishedMove(name)
 }

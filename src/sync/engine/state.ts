@@ -37,6 +37,8 @@ export interface PairFacts {
   sharedIndex?: number
   /** The patterns of this computer at the last pass. */
   ignore?: readonly string[]
+  /** The text of `.dpsignore` at the last scan, in case its disk drops out. */
+  patterns?: string
   /** The last single file that went back to an earlier state. */
   fetchedBack?: { key: number; atMs: number }
   /** The latest position that the tree may depend on. */

@@ -60,8 +60,10 @@ export interface PlanRules {
   isExcluded(path: string, isFolder: boolean): boolean
   /** Whether a file with this name may vanish with its folder. */
   isLitter(name: string): boolean
-  /** Whether an ignored local entry with this name may go to the trash with its folder. @default none may */
-  isSidecar?(name: string): boolean
+  /** Whether an ignored entry with this name may go to the trash with its folder. @default none may */
+  isSidecar?(name: string, isFolder?: boolean): boolean
+  /** True if a local disk may have dropped out. The removal of an empty folder from the drive then counts as a loss. */
+  mayLackDisk?: boolean
   /** Why the local file system can't have this name. */
   nameProblem(name: string): string | undefined
   /** Whether the item must be left alone for now, because it is being written or has just failed. */
@@ -86,7 +88,7 @@ export interface SyncPlan {
   unread: SyncItem[]
   /** Not all that are possible, if very many files have changed. `losses` and `pending` count all. */
   actions: SyncAction[]
-  /** The files that are to be removed or replaced on each side, also those that must wait. */
+  /** The files that are to be removed or replaced on each side, also those that must wait. See also `mayLackDisk`. */
   losses: Record<Side, SyncItem[]>
   /** Items that can't be synced until somebody changes something. */
   obstacles: { item: SyncItem; reason: string }[]
@@ -247,11 +249,18 @@ class Planner {
       const reason = 'it was removed in the cluster, and stays here because it has ignored files'
       if (this.#isPinned(item)) this.#plan.obstacles.push({ item, reason })
     } else {
-      if (!item.folder) this.#plan.losses[side].push(item)
+      if (this.#isLoss(item, side)) this.#plan.losses[side].push(item)
       const goesWithParent =
         side === 'remote' && parent.base && !parent.local && this.#fate(parent, side) === 'removed'
       if (!goesWithParent) this.#act({ type: 'remove', item, side })
     }
+  }
+
+  /** Whether a removal counts by itself. A folder with synced entries counts through them. */
+  #isLoss(item: SyncItem, side: Side): boolean {
+    if (!item.folder) return true
+    if (side === 'local' || !this.#rules.mayLackDisk) return false
+    return !this.#tree.children(item, side).some(({ base }) => base)
   }
 
   /** Whether the item belongs to a question, or is a removed folder around or beside such items. */
@@ -302,6 +311,7 @@ class Planner {
   #fateInRemoved(child: SyncItem, side: Side): Fate {
     const { parent, name } = child[side]!
     if (side === 'remote' && this.#isExcluded(child, side) && !child.local) {
+      if (this.#rules.isSidecar?.(name, child.folder !== undefined)) return 'removed'
       return !child.folder && this.#rules.isLitter(name) ? 'removed' : 'kept'
     }
     if (child.local && child.remote)
