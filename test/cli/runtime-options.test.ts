@@ -1,7 +1,7 @@
 /** The cases that `smoke/memory-limit.test.ts` can't reach on Linux. */
 import { spawnSync } from 'node:child_process'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { applyRuntimeOptions } from '../../src/cli/api/runtime-options.js'
+import { applyRuntimeOptions } from '../../src/cli/output/runtime-options.js'
 
 vi.mock('node:child_process', () => ({ spawnSync: vi.fn(() => ({ status: 11 })) }))
 

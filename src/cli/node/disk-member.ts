@@ -5,8 +5,8 @@ import type { MemberMessage } from '../../machine/index.js'
 import type { NodeSettings } from '../../node/index.js'
 import type { CommandContext } from '../api/context.js'
 import { ownCommand } from '../api/own-command.js'
-import { runtimeEnvironment } from '../api/runtime-options.js'
 import { usageError } from '../output/errors.js'
+import { runtimeEnvironment } from '../output/runtime-options.js'
 
 /** Ctrl-C and service managers signal all processes at once, but the host needs its members until it has stopped. */
 const HOST_STOP_MS = 10_000

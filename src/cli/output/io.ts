@@ -1,8 +1,8 @@
 /** The streams, environment and signals of the process. Tests pass their own. */
 import type { Readable, Writable } from 'node:stream'
 import { DpsError, isSingleExecutable, toDpsError } from '../../base/index.js'
-import { applyRuntimeOptions, type RuntimeOptions } from '../api/runtime-options.js'
 import { calledAs, isStartedByNpm } from './called-as.js'
+import { applyRuntimeOptions, type RuntimeOptions } from './runtime-options.js'
 
 export type OutStream = Writable & { isTTY?: boolean; columns?: number }
 

@@ -5,7 +5,7 @@ import type { DevicePartInit } from '../../device/index.js'
 import { PairFiles, pairsWatcher } from '../../sync/index.js'
 import type { CommandContext } from '../api/context.js'
 import { ownCommand } from '../api/own-command.js'
-import { runtimeEnvironment } from '../api/runtime-options.js'
+import { runtimeEnvironment } from '../output/runtime-options.js'
 import { machineName, pairFilesOf } from './select.js'
 
 export async function syncOfDevice(

@@ -19,7 +19,7 @@ import type { SnapshotFields } from '../format/snapshot.js'
 import type { NewObject, ObjectPutOptions } from '../stores/store.js'
 import type { Repository } from './repository.js'
 
-/** The size of a full pack. A backup has about three in memory, so they are half as large if memory is tight. */
+/** The size of a full pack. A backup has about three in memory, so they are a quarter of that if memory is tight. */
 export const PACK_BYTES = 16 * 2 ** 20
 /** Leaves room for the heads of the frames, so that a full pack is not padded to the next step. */
 const RESERVED_BYTES = 2 ** 16
@@ -61,7 +61,7 @@ export class Packer {
   readonly #hasHeads: boolean
   readonly #open = { data: new OpenPack(), tree: new OpenPack() }
   readonly #uploads: Promise<void>[] = []
-  readonly #filledBytes = (isMemoryTight() ? PACK_BYTES / 2 : PACK_BYTES) - RESERVED_BYTES
+  readonly #filledBytes = (isMemoryTight() ? PACK_BYTES / 4 : PACK_BYTES) - RESERVED_BYTES
   #uploadsMax = UPLOADS_AT_ONCE
   /** Without it, objects share the one place on the line that the repository has. */
   #line: Limit | undefined
