@@ -43,6 +43,7 @@ export function buildEarlier(name = EARLIER_COMMIT): string | undefined {
  */
 export function buildExecutable(bin = BIN): string {
   if (bin === BIN && process.env.BENCH_EXECUTABLE) return process.env.BENCH_EXECUTABLE
-  const words = [path.join(bin, '../../scripts/executable/build.mjs'), tempPath('executable')]
+  const script = fs.realpathSync(path.join(bin, '../../scripts/executable/build.mjs'))
+  const words = [script, tempPath('executable')]
   return execFileSync(process.execPath, words, { encoding: 'utf8' }).trim()
 }

@@ -49,7 +49,7 @@ for (const name of wanted.length > 0 ? wanted : all) {
     process.execPath,
     [
       // As `bin/dps-node.cjs` sets it.
-      '--heap-growing-percent=100',
+      '--heap-growing-percent=70',
       '--expose-gc',
       '--input-type=module',
       '-e',

@@ -15,9 +15,9 @@ if (major < 20 || (major === 20 && minor < 19)) {
 // this number when the first thread is needed.
 process.env.UV_THREADPOOL_SIZE ??= '16'
 
-// Lets the heap grow to twice its size between full garbage collections. V8 counts the bytes of Buffers too, so a
+// Lets the heap grow by 70 % between full garbage collections. V8 counts the bytes of Buffers too, so a
 // node that sent 1 GiB would otherwise collect 97 times, which took half of its processor time.
-require('node:v8').setFlagsFromString('--heap-growing-percent=100')
+require('node:v8').setFlagsFromString('--heap-growing-percent=70')
 // A node collects its garbage when a load has ended.
 require('node:v8').setFlagsFromString('--expose-gc')
 

@@ -48,7 +48,7 @@ function load(name) {
   // Both need code that Node.js has compiled itself.
   if (process.env.NODE_V8_COVERAGE || process.sourceMapsEnabled) return requireHere(file)
   // The build writes only ASCII characters. Node.js keeps a long latin1 text outside of the heap, where it would count
-  // twice, because the heap may double between collections. Joining texts would copy it there.
+  // twice, because the heap grows in proportion between collections. Joining texts would copy it there.
   const source = withFile(file, (bytes) => bytes.toString('latin1'), HEAD, TAIL)
   const hash = source.slice(0, -TAIL.length - 1).slice(-HASH_CHARACTERS)
   const path = join(cacheFolder(), `${name}-${hash}-${cachedDataVersionTag().toString(16)}.bin`)
