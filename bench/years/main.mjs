@@ -31,7 +31,7 @@ await build({
 })
 // Three nodes share the heap.
 const flags = [
-  '--heap-growing-percent=100',
+  '--heap-growing-percent=70',
   '--max-semi-space-size=48',
   '--single-threaded-gc',
   ...process.execArgv,
