@@ -398,7 +398,10 @@ export class ProtectedDisks {
       const isLimited = former !== undefined && former.capacityBytes < totalBytes
       const limit = isLimited ? former.capacityBytes : former ? 0 : capacityBytes
       if (!isKnown && limit === 0)
-        throw unknownSizeError(path, 'repeat the command with --capacity SIZE')
+        throw unknownSizeError(
+          path,
+          'repeat the command, and set the space that it may use with --capacity SIZE',
+        )
       diskBytes.push(former ? roomOf(former) : Math.min(freeBytes, limit || Infinity))
       const number = Math.max(0, ...[...this.#list.disks, ...added].map((each) => each.number)) + 1
       added.push({ path, capacityBytes: limit, number })

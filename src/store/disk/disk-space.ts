@@ -65,11 +65,9 @@ export function diskBytesOf(path: string): Promise<number> {
  *
  * @param remedy how to set the capacity of this folder
  */
-export function unknownSizeError(path: string, remedy: string): DpsError {
+export function unknownSizeError(path: string, hint: string): DpsError {
   const what = `the free space in ${path} is not known, because its file system reports no usable size`
-  return new DpsError('FAILED_PRECONDITION', `${what}, so no files are stored there`, {
-    hint: `say how much space it may use: ${remedy}`,
-  })
+  return new DpsError('FAILED_PRECONDITION', `${what}, so no files are stored there`, { hint })
 }
 
 export interface DiskSpaceInit {

@@ -231,10 +231,10 @@ export class Disks implements Part {
   #unknownSizeOf({ listed, opened }: Disk): DpsError | undefined {
     if (!opened?.store.isUnmeasured) return undefined
     const path = this.#list.pathOf(listed)
-    const remedy = isOwn(listed)
-      ? 'dps-node config set store.capacity SIZE'
-      : `dps-node disk retire ${shellWord(path)}; then: ${addWithCapacity(path)}`
-    return unknownSizeError(path, remedy)
+    const hint = isOwn(listed)
+      ? 'set the space that it may use: dps-node config set store.capacity SIZE'
+      : `empty it: dps-node disk retire ${shellWord(path)}; then ${addWithCapacity(path)}`
+    return unknownSizeError(path, hint)
   }
 
   /** The volumes that are damaged. Their disks work, and their chunks are fetched from other nodes. */
@@ -779,7 +779,7 @@ async function refuseUnknownSize(path: string): Promise<void> {
 }
 
 function addWithCapacity(path: string): string {
-  return `dps-node disk add ${shellWord(path)} --capacity SIZE`
+  return `add it with the space that it may use, for example: dps-node disk add ${shellWord(path)} --capacity 500GB`
 }
 
 function goneMeanwhile(retiring: string, gone: string): DpsError {

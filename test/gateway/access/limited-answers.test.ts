@@ -80,7 +80,7 @@ test('refused writes share one measurement, and those of limited callers cause n
   const { meter, explain } = spaceParts(
     { settings: { store: {} }, meta: { sublevel() {} } } as never,
     {
-      storage: { store: {} },
+      storage: { store: {}, disks: { unknownSize() {} } },
       metadataParts: { clock, state() {} },
       data: {},
       collector: { collectSoon() {} },
