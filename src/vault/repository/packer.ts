@@ -19,10 +19,11 @@ import type { SnapshotFields } from '../format/snapshot.js'
 import type { NewObject, ObjectPutOptions } from '../stores/store.js'
 import type { Repository } from './repository.js'
 
-/** The size of a full pack. A backup has about three in memory, so they are a quarter of that if memory is tight. */
 export const PACK_BYTES = 16 * 2 ** 20
 /** Leaves room for the heads of the frames, so that a full pack is not padded to the next step. */
-const RESERVED_BYTES = 2 ** 16
+const FILLED_BYTES = PACK_BYTES - 2 ** 16
+/** A backup has about three packs in memory, so they are smaller if memory is tight. */
+const TIGHT_FILLED_BYTES = PACK_BYTES / 4 - 2 ** 16
 /** Limits the memory for the table of a pack with tiny blobs. */
 const PACK_BLOBS_MAX = 32_768
 /** Smaller blobs share a frame, because they compress better together. */
@@ -61,7 +62,7 @@ export class Packer {
   readonly #hasHeads: boolean
   readonly #open = { data: new OpenPack(), tree: new OpenPack() }
   readonly #uploads: Promise<void>[] = []
-  readonly #filledBytes = (isMemoryTight() ? PACK_BYTES / 4 : PACK_BYTES) - RESERVED_BYTES
+  readonly #filledBytes = isMemoryTight() ? TIGHT_FILLED_BYTES : FILLED_BYTES
   #uploadsMax = UPLOADS_AT_ONCE
   /** Without it, objects share the one place on the line that the repository has. */
   #line: Limit | undefined
