@@ -1,4 +1,4 @@
-/** The cases that `smoke/memory-limit.test.ts` can't reach on Linux. */
+/** The cases that `smoke/process-runtime.test.ts` can't reach on Linux. */
 import { spawnSync } from 'node:child_process'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { applyRuntimeOptions } from '../../src/cli/output/runtime-options.js'

@@ -1,7 +1,10 @@
 /** `start` runs a node until a signal or `dps-node stop` ends it. */
 import {
+  cgroupMemory,
   commandIn,
   DpsError,
+  humanBytes,
+  MEMORY_BYTES_MIN,
   memoryFor,
   needsClone,
   raceSignal,
@@ -103,6 +106,13 @@ async function limitMemory(context: CommandContext): Promise<void> {
   const options = { semiSpaceBytes: memoryFor('semiSpace'), heapBytes }
   const isApplied = await context.io.applyRuntimeOptions?.(options, context.signal)
   await keepHeapSmallIfTight()
+  const { limitBytes } = cgroupMemory()
+  // The kernel rounds a limit down to whole pages.
+  if (limitBytes < MEMORY_BYTES_MIN - 2 ** 20) {
+    context.noteAsIs(
+      `warning: this container or service may use only ${humanBytes(limitBytes)} of memory, so the system may kill the node. Raise its limit to at least 256 MB`,
+    )
+  }
   if (isApplied === false && heapBytes > 0 && !context.signal.aborted) {
     context.noteAsIs(
       'warning: node.memory limits the caches, but not the JavaScript heap. That needs Node.js 22.15 or newer, started neither by a dynamic loader nor with an IPC channel',

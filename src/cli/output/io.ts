@@ -30,6 +30,9 @@ const STOP_SIGNALS =
 
 export function processIo(): Io {
   const launchEnv = { ...process.env }
+  // Node.js undoes `nohup`, which also directs all output away from the terminal.
+  if (process.platform !== 'win32' && !process.stdout.isTTY && !process.stderr.isTTY)
+    process.on('SIGHUP', () => {})
   return {
     // Most commands read no input, and the stream takes a while to create.
     get stdin() {

@@ -1,4 +1,4 @@
-/** `node.memory` and the runtime of the built program. CI runs this on Node.js 20 and 24, which restart in different ways. */
+/** The memory limit and the signals of the built program. CI runs this on Node.js 20 and 24, which restart in different ways. */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
@@ -57,3 +57,25 @@ test('memory limit: a stop signal before the restart is not lost', async () => {
     }`)
   await expect(started).rejects.toThrow('ended with 130 before it was ready')
 })
+
+test.runIf(process.platform === 'linux')(
+  'memory limit: a cgroup that is too small gets a warning',
+  async () => {
+    const node = await startAfter(`
+    const fs = require('node:fs')
+    const { readFileSync } = fs
+    const files = { '/proc/self/cgroup': '0::/', '/sys/fs/cgroup/memory.max': '134217728' }
+    fs.readFileSync = (path, ...rest) => files[path] ?? readFileSync(path, ...rest)`)
+    expect(node.log).toContain('may use only 128')
+  },
+)
+
+test.skipIf(process.platform === 'win32')(
+  'a node without a terminal survives SIGHUP, as `nohup` promises',
+  async () => {
+    const node = await spawnNode()
+    process.kill(node.pid, 'SIGHUP')
+    await node.ok(['status'])
+    await node.stop()
+  },
+)
