@@ -30,6 +30,8 @@ export interface PoolDisk {
 export function mergerfsPool({ sharesDisk = false, policy = 'epmfs' } = {}): {
   path: string
   disks: [PoolDisk, PoolDisk]
+  /** Mounts the pool again. Of several copies of a file, that on the first disk is visible. */
+  setBranches(disks: PoolDisk[]): void
 } {
   const root = tempDir('dps-pool-')
   const folder = (name: string) => mkdirSync(join(root, name), { recursive: true })!
@@ -46,6 +48,12 @@ export function mergerfsPool({ sharesDisk = false, policy = 'epmfs' } = {}): {
   const disks: [PoolDisk, PoolDisk] = [disk('1', 'size=400M'), disk('2', 'size=100M')]
   const path = folder('pool')
   const options = `minfreespace=1M,use_ino,cache.entry=0,cache.attr=0,category.create=${policy}`
-  run('mergerfs', disks.map((each) => each.path).join(':'), path, '-o', options)
-  return { path, disks }
+  const mountPool = (branches: PoolDisk[]) =>
+    run('mergerfs', branches.map((each) => each.path).join(':'), path, '-o', options)
+  const setBranches = (branches: PoolDisk[]) => {
+    run('umount', '--lazy', path)
+    mountPool(branches)
+  }
+  mountPool(disks)
+  return { path, disks, setBranches }
 }

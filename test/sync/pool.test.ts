@@ -14,6 +14,7 @@ import { ask, type ComputerOptions, Drive, expectNoQuestion, systemError } from 
 
 const FIRST = manyFiles(12, 'photos/a', 'a')
 const SECOND = { ...manyFiles(2, 'photos/b', 'b'), 'second/file': 'only on the second disk' }
+const RESTORED = { cause: 'restored', part: 'folder' }
 
 let peer: LocalPeer
 beforeAll(async () => {
@@ -39,8 +40,30 @@ describe('on a stand-in for a pool', () => {
       layout.blocks /= 2
       nas.remove(...paths)
     }
-    return { drive, nas, unreadable, loseDisk }
+    return { drive, nas, layout, unreadable, loseDisk }
   }
+
+  test.each([
+    { answer: 'merge', kept: 'a 0' },
+    { answer: 'apply', kept: 'outdated' },
+  ] as const)('asks about an unknown older copy on a new disk: $answer', async (each) => {
+    const { drive, nas, layout } = await start()
+    nas.write({ 'photos/a0': 'a 0' })
+    await nas.sync()
+    const setBack = (path: string) => {
+      nas.write({ [path]: 'outdated' })
+      fs.utimesSync(nas.at(path), 1000, 1000)
+    }
+    layout.blocks *= 2
+    setBack('photos/a0')
+    expect((await nas.sync()).halt).toEqual(RESTORED)
+    await nas.answer(each.answer)
+    await expectNoQuestion(nas)
+    expect((await drive.tree())['photos/a0']).toBe(each.kept)
+    // While the disks stay the same, an older file is the user's choice.
+    setBack('second/in/file')
+    await expectNoQuestion(nas)
+  })
 
   test.each([
     { direction: 'upload-only', keepsRemoved: true, choice: undefined, isStopped: false },
@@ -102,13 +125,13 @@ describe.skipIf(!canMountPool())('on mergerfs', () => {
     options: Parameters<typeof mergerfsPool>[0] = {},
     { second = SECOND, ...settings }: ComputerOptions & { second?: Record<string, string> } = {},
   ) {
-    const { path, disks } = mergerfsPool(options)
+    const { path, disks, setBranches } = mergerfsPool(options)
     writeTree(join(disks[0].path, 'home'), FIRST)
     const drive = new Drive(peer)
     const nas = await drive.computer('nas', { local: join(path, 'home'), ...settings })
     writeTree(join(disks[1].path, 'home'), second)
     await expectNoQuestion(nas)
-    return { drive, nas, disk: disks[1] }
+    return { drive, nas, disk: disks[1], disks, setBranches }
   }
 
   test.each([
@@ -159,6 +182,35 @@ describe.skipIf(!canMountPool())('on mergerfs', () => {
     await drive.expectEverywhere([nas], tree)
     nas.remove('photos/a0')
     await expectNoQuestion(nas)
+  })
+
+  test.each([
+    { when: 'at once', isHiddenFirst: false, asks: true },
+    { when: 'after a change of the order', isHiddenFirst: true, asks: true },
+    { when: 'under --no-ask', isHiddenFirst: false, asks: false },
+  ])('an old copy on a returning disk hides an edit $when: both are kept', async (each) => {
+    const { drive, nas, disk, disks, setBranches } = await start({}, { asks: each.asks })
+    disk.unmount()
+    await ask(nas)
+    await nas.answer('merge')
+    await nas.sync()
+    nas.write({ 'second/file': 'edited' })
+    await nas.sync()
+    disk.mount()
+    if (each.isHiddenFirst) await expectNoQuestion(nas)
+    setBranches(disks.toReversed())
+    if (each.asks) {
+      expect((await nas.sync()).halt).toEqual(RESTORED)
+      nas.restart()
+      expect((await nas.sync()).halt).toEqual(RESTORED)
+      await nas.answer('merge')
+    }
+    await expectNoQuestion(nas)
+    expect(await drive.tree()).toMatchObject({
+      'second/file': 'edited',
+      [nas.copyOf('second/file')]: SECOND['second/file'],
+    })
+    expect(nas.tree()).toEqual(await drive.tree())
   })
 
   test('what the .dpsignore on a lost disk ignores is not uploaded', async () => {

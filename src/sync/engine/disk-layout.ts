@@ -3,11 +3,13 @@
  * or a network share can consist of several, and stays mounted when one of them drops out. Its files then look deleted.
  *
  * A change of the layout alone is never a question. It leads to a full scan, and if files are missing then, `LossGuard`
- * asks about every removal until none is missing any more.
+ * asks about every removal until none is missing any more. Any change may also uncover outdated copies of files, as when
+ * a disk returns. The pair treats those like a restore.
  */
 import type { MonotonicClock } from '../../base/index.js'
 import type { DiskLayout, SyncDisk } from './ports.js'
 import type { KnownLayout, PairState } from './state.js'
+import { mayBeOutdatedCopy } from './step-back.js'
 
 /** A smaller change of the size, as a fraction, is not a disk. It shows that the size fluctuates, as on a share of ZFS. */
 const DISK_SHARE_MIN = 0.01
@@ -49,22 +51,31 @@ export class LayoutWatch {
     const now = this.#disk.layout()
     const before: KnownLayout = facts.layout ?? now
     const hasLost = hasLostPart(before, now, before.fluctuates)
-    const hasChanged = hasLost || hasLostPart(now, before, before.fluctuates)
+    // The order of the branches decides which copy of a file is visible.
+    const hasChanged =
+      hasLost ||
+      hasLostPart(now, before, before.fluctuates) ||
+      now.branches.some((branch, at) => branch !== before.branches[at])
     const fluctuates = before.fluctuates === true || (!hasChanged && now.blocks !== before.blocks)
     if (!facts.layout || hasChanged || (fluctuates && !before.fluctuates))
       tree.unsaved.add(tree.root)
-    facts.layout = { ...now, fluctuates, isSuspect: before.isSuspect === true || hasLost }
+    const isSuspect = before.isSuspect === true || hasLost
+    facts.layout = { ...now, fluctuates, isSuspect, isNew: before.isNew === true || hasChanged }
     const isDue = this.rescanInMs() === 0
     if (isDue) this.#rescanAtMs = undefined
-    if (hasChanged && facts.layout.isSuspect)
-      this.#rescanAtMs = this.#clock.monotonicMs() + RESCAN_AFTER_MS
+    if (hasChanged) this.#rescanAtMs = this.#clock.monotonicMs() + RESCAN_AFTER_MS
     return hasChanged || isDue
   }
 
-  /** Ends the suspicion if nothing is missing, or may be. Call it after a scan that has left no folder for later. */
+  /** Ends the suspicions that no file supports. Call it after a scan that has left no folder for later. */
   noteCompleteScan(): void {
     const { facts, tree } = this.#state
-    if (!facts.layout?.isSuspect || this.#rescanAtMs !== undefined) return
+    if (this.#rescanAtMs !== undefined) return
+    if (facts.layout?.isNew && ![...tree.unsettled].some(mayBeOutdatedCopy)) {
+      facts.layout.isNew = false
+      tree.unsaved.add(tree.root)
+    }
+    if (!facts.layout?.isSuspect) return
     for (const { base, local, remote } of tree.unsettled) if (base && remote && !local) return
     for (const item of tree.incomplete) {
       const isUnreadable = item.folder!.unreadable !== undefined && tree.has(item, 'local')

@@ -482,6 +482,7 @@ export class SyncEngine {
       item.earlier = undefined
       state.tree.unsaved.add(item)
     }
+    if (state.facts.layout) state.facts.layout.isNew = false
     return false
   }
 

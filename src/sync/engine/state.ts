@@ -23,6 +23,8 @@ export interface KnownLayout extends DiskLayout {
   fluctuates?: boolean
   /** Set from the loss of a part until a full scan misses no file. */
   isSuspect?: boolean
+  /** Set from any change until a full scan finds no file that is older than the synced one. See `findRestoredFiles`. */
+  isNew?: boolean
 }
 
 export interface PairFacts {

@@ -1,21 +1,38 @@
 /** What a pair does when one of its parts was restored from a backup. See docs/decisions/0123-a-step-back-is-not-a-change.md. */
 import { MINUTE_MS } from '../../base/index.js'
-import { isEarlierState, isSameContent, type SyncItem, type SyncPlan } from '../plan/index.js'
+import {
+  isEarlierState,
+  isSameContent,
+  mayBeEarlierState,
+  type SyncItem,
+  type SyncPlan,
+} from '../plan/index.js'
 import type { Halt } from './report.js'
 import type { PairState } from './state.js'
 
 /** Files that go back within this time belong to one restore. */
 const WINDOW_MS = 10 * MINUTE_MS
 
+/** Whether a changed local file has an older time than the synced version, or the time of an earlier one. */
+export function mayBeOutdatedCopy(item: SyncItem): boolean {
+  const { base, local } = item
+  if (!base || local?.kind !== 'file' || isSameContent(local, base)) return false
+  return local.mtimeMs < base.mtimeMs || mayBeEarlierState(item, local)
+}
+
 /**
  * The local files that have an earlier state again, and would replace newer ones in the cluster. They show a restore
  * that has left out `.dps-sync`. One file alone is only noted in the facts: the user has fetched it back on purpose.
+ *
+ * After a change of the disks, one file is enough, and so is an older time: a disk may have returned with outdated copies.
  */
 export function findRestoredFiles(
   { tree, facts }: PairState,
   plan: SyncPlan,
   nowMs: number,
 ): SyncItem[] {
+  const uncovered = facts.layout?.isNew ? plan.losses.remote.filter(mayBeOutdatedCopy) : []
+  if (uncovered.length > 0) return uncovered
   const files = plan.losses.remote.filter((item) => item.local && isEarlierState(item, item.local))
   if (files.length !== 1) return files
   const { key } = files[0]!

@@ -120,7 +120,7 @@ export function haltMessage(halt: Halt): string {
       return 'the last sync was over a year ago, and the drive cannot tell whether it was restored from a backup since then'
     case 'restored':
       return halt.part === 'folder'
-        ? 'the local folder was restored from a backup, and the drive may have newer files'
+        ? 'the local folder was restored from a backup, or an outdated disk has returned, and the drive may have newer files'
         : 'the data directory of this computer was restored from a backup, and is older than the local folder'
     case 'unignored':
       return `sync would upload ${plural(halt.entries, 'entry', 'entries')} that this computer has ignored until now`
