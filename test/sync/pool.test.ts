@@ -86,6 +86,16 @@ describe('on a stand-in for a pool', () => {
     expect(await drive.tree()).toHaveProperty('secret')
   })
 
+  test('asks before it uploads what a .dpsignore ignored that was lost with the marker', async () => {
+    const { drive, nas, loseDisk } = await start({ direction: 'upload-only' })
+    loseDisk('.dpsignore', '.dps-sync')
+    nas.restart()
+    expect((await nas.sync()).halt).toEqual({ cause: 'marker-missing' })
+    await nas.answer('merge')
+    expect((await nas.sync()).halt).toMatchObject({ cause: 'unignored', examples: ['secret'] })
+    expect(await drive.tree()).not.toHaveProperty('secret')
+  })
+
   test('asks about files that turn out to be missing once their folder can be read', async () => {
     const { nas, unreadable, loseDisk } = await start()
     unreadable.add('second')

@@ -215,12 +215,11 @@ export class SyncEngine {
       const mayMerge =
         merges(answer, 'marker-missing') &&
         !isDryRun &&
-        this.#components.disk.stat('')?.kind === 'folder' &&
-        answer?.id !== (memory?.state ?? (await PairState.load(store)))?.facts.answered
-      if (!mayMerge) return this.#halted({ cause: 'marker-missing' })
-      await PairState.erase(store)
-      // If the former folder comes back, it must not be taken for this one.
-      await this.#local.setMarker(`${pairId} ${this.#components.newId()}`)
+        this.#components.disk.stat('')?.kind === 'folder'
+      const former = mayMerge ? (memory?.state ?? (await PairState.load(store))) : undefined
+      if (!mayMerge || answer?.id === former?.facts.answered)
+        return this.#halted({ cause: 'marker-missing' })
+      await this.#adoptFolder(store, former?.facts.patterns)
       return await this.pass(store, options)
     }
     const progress = { doneItems: 0, doneBytes: 0, totalItems: 0, totalBytes: 0 }
@@ -250,6 +249,20 @@ export class SyncEngine {
     const { halt } = report
     if (!halt || needsPlanConfirmation(halt) || isDryRun) return report
     return (await this.#endHalt(pass, halt)) ? await this.pass(store, options) : report
+  }
+
+  /**
+   * Starts again with a folder that lacks the marker.
+   *
+   * @param patterns the last text of `.dpsignore`, which may have vanished together with the marker
+   */
+  async #adoptFolder(store: RecordStore, patterns = ''): Promise<void> {
+    this.#local.clearIncoming()
+    await this.#ignoreRules.refresh()
+    await this.#ignoreRules.saveLostPatterns(patterns, false)
+    await PairState.erase(store)
+    // If the former folder comes back, it must not be taken for this one.
+    await this.#local.setMarker(`${this.#init.pairId} ${this.#components.newId()}`)
   }
 
   /** Carries out the answer to a halt. @returns false if there is none */
