@@ -8,6 +8,8 @@ export interface MountEntry {
   /** The device, or whatever else the file system names. */
   source: string
   isReadOnly: boolean
+  /** The options of the file system itself, such as `lowerdir=/a:/b`. */
+  superOptions: string[]
 }
 
 /**
@@ -19,10 +21,16 @@ export function parseMountTable(table: string): MountEntry[] {
   return table.split('\n').flatMap((line) => {
     const [own = '', others = ''] = line.split(' - ')
     const [, , , , point, options = ''] = own.split(' ')
-    const [type = '', source = ''] = others.split(' ')
+    const [type = '', source = '', superOptions = ''] = others.split(' ')
     if (point === undefined) return []
     const isReadOnly = options.split(',').includes('ro')
-    return { point: unescaped(point), type, source: unescaped(source), isReadOnly }
+    return {
+      point: unescaped(point),
+      type,
+      source: unescaped(source),
+      isReadOnly,
+      superOptions: superOptions.split(',').map(unescaped),
+    }
   })
 }
 

@@ -2,7 +2,7 @@
 /** A pair whose folder spans several disks. */
 import { execFileSync } from 'node:child_process'
 import * as fs from 'node:fs'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { beforeAll, describe, expect, test, vi } from 'vitest'
 import { openFiles } from '../../src/localfs/index.js'
 import { MIB, randomBytes } from '../support/data.js'
@@ -168,6 +168,39 @@ describe.skipIf(!canMountPool())('on mergerfs', () => {
     nas.remove('photos/a0')
     await expectNoQuestion(nas)
   })
+
+  test('the pair asks if a disk that was mounted inside a branch is missing', async () => {
+    const { nas, disk } = await start()
+    const inner = join(disk.path, 'home/inner')
+    fs.mkdirSync(inner)
+    execFileSync('mount', ['-t', 'tmpfs', 'dps', inner])
+    writeTree(inner, { file: 'on the inner disk' })
+    await expectNoQuestion(nas)
+    execFileSync('umount', ['--lazy', inner])
+    expect(await ask(nas)).toMatchObject({ examples: ['inner/file'], hasDiskChanged: true })
+  })
+
+  test.for(['absolute', 'relative'])(
+    'the pair asks if an overlayfs lacks a lower disk with a path that is %s',
+    async (form, { skip }) => {
+      skip(!fs.readFileSync('/proc/filesystems', 'utf8').includes('overlay'), 'needs overlayfs')
+      const { disks } = mergerfsPool()
+      const cwd = dirname(disks[0].path)
+      writeTree(cwd, { '1/home/first': '1', '2/home/second': '2' })
+      for (const name of ['upper', 'work', 'merged']) fs.mkdirSync(join(cwd, name))
+      const layers = form === 'absolute' ? disks.map(({ path }) => path).join(':') : '1:2'
+      const options = `lowerdir=${layers},upperdir=upper,workdir=work`
+      const mount = () =>
+        execFileSync('mount', ['-t', 'overlay', '-o', options, 'dps', 'merged'], { cwd })
+      mount()
+      const nas = await new Drive(peer).computer('nas', { local: join(cwd, 'merged/home') })
+      await expectNoQuestion(nas)
+      execFileSync('umount', ['--lazy', 'merged'], { cwd })
+      disks[1].unmount()
+      mount()
+      expect(await ask(nas)).toMatchObject({ examples: ['second'], hasDiskChanged: true })
+    },
+  )
 
   test('the pair asks even if the folder was created again in the place of the disk', async () => {
     const { nas, disk } = await start()

@@ -1,11 +1,14 @@
 /** Asks the system which storage a folder is on. */
-import { statfsSync } from 'node:fs'
-import { allMountPoints } from '../../localfs/index.js'
+import { realpathSync, statfsSync } from 'node:fs'
+import { dirname, relative, resolve } from 'node:path'
+import { isWithin } from '../../base/index.js'
+import { allMountPoints, allMounts } from '../../localfs/index.js'
 import type { DiskLayout } from '../engine/index.js'
 import { xattr } from './file-access.js'
 
 /** Types as in statfs(2) of Linux. */
 const FUSE = 0x65735546
+const OVERLAY = 0x794c7630
 const ZFS = 0x2fc12fc1
 const BTRFS = 0x9123683e
 const TMPFS = 0x01021994
@@ -24,7 +27,9 @@ export function readLayout(folder: string): DiskLayout {
     return {
       type,
       blocks: ELASTIC_TYPES.includes(type) ? 0 : blocks,
-      branches: type === FUSE ? branchesOf(folder) : [],
+      branches: withMounts(
+        type === FUSE ? branchesOf(folder) : type === OVERLAY ? layersOf(folder) : [],
+      ),
     }
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === undefined) throw error
@@ -32,17 +37,35 @@ export function readLayout(folder: string): DiskLayout {
   }
 }
 
-/**
- * Lists the branches of a mergerfs pool that have the folder; see "file / directory xattrs" in mergerfs(1). Each comes with
- * its mount point, because mergerfs may create the folder again in the empty place of an unmounted disk.
- */
+/** Lists the folder's paths in the branches of a mergerfs pool that have it; see "file / directory xattrs" in mergerfs(1). */
 function branchesOf(folder: string): string[] {
   // The library follows no symlink, and the folder of a pair may be one.
   const paths = xattr().getAttributeSync(`${folder}/.`, 'user.mergerfs.allpaths')
-  if (paths === null) return []
-  const points = allMountPoints().sort((a, b) => b.length - a.length)
-  const pointOf = (path: string) => points.find((point) => `${path}/`.startsWith(`${point}/`))
-  return String(paths)
-    .split('\0')
-    .map((path) => `${path} on ${pointOf(path) ?? '/'}`)
+  return paths === null ? [] : String(paths).split('\0')
+}
+
+/**
+ * Lists the folder's paths in the lower layers of an overlayfs. The mount table doesn't tell what a relative layer refers to,
+ * so it is assumed to be beside the mount point.
+ */
+function layersOf(folder: string): string[] {
+  const real = realpathSync(folder)
+  const mount = allMounts().findLast(({ point }) => isWithin(real, point))
+  if (mount === undefined) return []
+  return mount.superOptions
+    .flatMap((option) => /^lowerdir\+?=(.*)/s.exec(option)?.[1]?.split(':') ?? [])
+    .map((layer) => resolve(dirname(mount.point), layer, relative(mount.point, real)))
+}
+
+/**
+ * Describes each path by the mount point that it is on, and adds the mount points below it. The path alone is no proof of
+ * a disk, because it may also exist in the empty place of an unmounted one.
+ */
+function withMounts(paths: readonly string[]): string[] {
+  if (paths.length === 0) return []
+  const points = [...new Set(allMountPoints())].sort()
+  return paths.flatMap((path) => [
+    `${path} on ${points.findLast((point) => isWithin(path, point)) ?? '/'}`,
+    ...points.filter((point) => point.startsWith(`${path}/`)),
+  ])
 }
