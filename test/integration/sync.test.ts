@@ -19,6 +19,7 @@ import { pairDevice, type TestDevice } from '../support/devices.js'
 import { canMountExfat, exfatDisk } from '../support/exfat.js'
 import { collect } from '../support/files.js'
 import { canMakeHosts, Hosts } from '../support/hosts.js'
+import { canMountPool, mergerfsPool } from '../support/pool.js'
 import { jsonLines, spawnNode, type TestNode } from '../support/processes.js'
 import { hasProgram } from '../support/programs.js'
 import { canMount, fillWith, smallDisk } from '../support/small-disk.js'
@@ -91,6 +92,28 @@ test('pairs run with a node and with a device, follow both sides, and end and st
   await node.stop()
   expect([isAlive(second), await laptop.kill('SIGTERM')]).toEqual([false, 0])
 })
+
+test.skipIf(!canMountPool())(
+  'a pair continues when its disk returns, even if `sync run` has raised the question',
+  async () => {
+    const { path, disks } = mergerfsPool()
+    writeTree(disks[0].path, { 'home/first': '1' })
+    const node = await spawnNode()
+    await node.ok(['sync', 'add', join(path, 'home'), '/docs'])
+    writeTree(disks[1].path, { 'home/second': '2' })
+    await node.ok(['sync', 'run'])
+    const isSynced = () => statusOf(node).state === 'synced'
+    await eventually('it is synced', isSynced)
+    disks[1].unmount()
+    const { stdout, stderr } = await node.run(['sync', 'run'])
+    expect(stdout + stderr).toMatch(
+      /mount it again.*\n.*to remove or replace these files: .*--apply/,
+    )
+    disks[1].mount()
+    await eventually('it is synced again', isSynced)
+    expect(statusOf(node).files).toBe(2)
+  },
+)
 
 test.skipIf(!canMountExfat() || !hasProgram('pgrep'))(
   'a hung mount holds up no other pair, no command and no stop, and nothing frozen is said to be synced',

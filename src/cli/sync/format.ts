@@ -124,7 +124,10 @@ export function choicesOf(context: CommandContext, pair: SyncPair, halt: Halt): 
       `to go on ignoring that on this computer: dps-node sync resume ${word} --merge`,
       `to upload it: dps-node sync resume ${word} --apply`,
     ],
-    'mass-change': [`if that is what you want: dps-node sync resume ${word} --apply`, merge],
+    'mass-change': [
+      `to remove or replace these files: dps-node sync resume ${word} --apply`,
+      merge,
+    ],
   }[halt.cause].map((choice) => context.hint(choice))
   if (halt.cause === 'unignored') {
     const found = [

@@ -17,8 +17,6 @@ const DISK_SHARE_MIN = 0.01
 const FLUCTUATING_SHARE_MIN = 0.2
 /** FUSE caches entries for a second by default, so a scan right after a change may still find the files of a lost disk. */
 const RESCAN_AFTER_MS = 2_000
-/** No event announces that a disk has returned. */
-const POLL_MS = 30_000
 
 /** Whether `after` may lack a disk that `before` has. */
 function hasLostPart(before: DiskLayout, after: DiskLayout, fluctuates = false): boolean {
@@ -89,11 +87,5 @@ export class LayoutWatch {
   rescanInMs(): number | undefined {
     if (this.#rescanAtMs === undefined) return undefined
     return Math.max(0, this.#rescanAtMs - this.#clock.monotonicMs())
-  }
-
-  /** Milliseconds until a pass should check whether a lost disk has returned. */
-  pollInMs(): number | undefined {
-    const { facts, tree } = this.#state
-    return facts.layout?.isSuspect && tree.asked.size > 0 ? POLL_MS : undefined
   }
 }

@@ -929,7 +929,7 @@ export class SyncEngine {
         tree.unsaved.add(tree.root)
       }
     }
-    const due = [...waits, pass.layout.pollInMs(), ...failures.map(({ retryInMs }) => retryInMs)]
+    const due = [...waits, ...failures.map(({ retryInMs }) => retryInMs)]
     return {
       halt,
       files: tree.files,

@@ -1,8 +1,15 @@
 /** Decides when a pair gets its passes: after hints from both sides, after a sleep, after errors, and regularly. */
+import { isDeepStrictEqual } from 'node:util'
 import { delay, MINUTE_MS, PacedWorker, systemTime, withDeadline } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import { FolderDisk, FolderWatcher } from '../adapters/index.js'
-import { type Look, MARKER, type PassOptions, type PassReport } from '../engine/index.js'
+import {
+  type DiskLayout,
+  type Look,
+  MARKER,
+  type PassOptions,
+  type PassReport,
+} from '../engine/index.js'
 import type { SyncPair } from './pair-files.js'
 import { PairSync, type PairSyncComponents } from './pair-sync.js'
 import { isAtRest, type SyncStatus } from './status.js'
@@ -20,6 +27,8 @@ const RECONNECT_MAX_MS = 15_000
 /** A check waits this long for the drive, and for the pass over the latest changes. */
 const CHECK_MS = 2_000
 const BUSY_EVERY_MS = 1_000
+/** No event announces that a disk has returned. */
+const LAYOUT_POLL_MS = 2_000
 
 export interface LivePairComponents extends PairSyncComponents {
   log: Log
@@ -34,6 +43,7 @@ export class LivePair {
   readonly #watcher: FolderWatcher
   readonly #worker: PacedWorker
   readonly #feed: PacedWorker
+  readonly #layoutPoll: PacedWorker
   readonly #components: LivePairComponents
   readonly #log: Log
   #isFollowing = false
@@ -42,6 +52,8 @@ export class LivePair {
   /** By the clock on the wall, which goes on during a sleep. 0: a scan is due. */
   #scannedAtMs = 0
   #markerStamp = ''
+  /** The layout at the last poll. Undefined unless the pair asks about a missing disk. */
+  #polledLayout: DiskLayout | undefined
   #said = ''
   #localWaitMs = LOCAL_WAIT_MS
   /** When the events so far should be looked at, by `performance.now`. For a pass that is running. */
@@ -65,6 +77,7 @@ export class LivePair {
     }
     const onStatus = (status: SyncStatus) => {
       this.#say(status)
+      if (asksAboutDisk(status)) this.#layoutPoll.wake()
       components.onStatus?.(status)
     }
     this.#sync = new PairSync({ ...components, disk: this.#disk, warning, onStatus }, pair)
@@ -77,16 +90,21 @@ export class LivePair {
       name: 'sync-feed',
       retryMaxMs: RECONNECT_MAX_MS,
     })
+    this.#layoutPoll = new PacedWorker({ ...systemTime, log: {} }, async () => this.#pollLayout(), {
+      name: 'sync-layout',
+      retryMaxMs: RETRY_MAX_MS,
+    })
   }
 
   start(): void {
     this.#sync.doubt()
     this.#worker.start()
     this.#feed.start()
+    this.#layoutPoll.start()
   }
 
   async stop(): Promise<void> {
-    await Promise.all([this.#feed.stop(), this.#worker.stop()])
+    await Promise.all([this.#layoutPoll.stop(), this.#feed.stop(), this.#worker.stop()])
     this.#watcher.clear()
   }
 
@@ -101,6 +119,7 @@ export class LivePair {
    */
   async check(): Promise<void> {
     await this.#disk.answers()
+    this.#layoutPoll.wake()
     if (this.#stampOfMarker() !== this.#markerStamp || this.#untilScanMs() === 0) this.wake()
     if (!isAtRest(this.#components.files.readStatus(this.pair.id))) return
     const endMs = performance.now() + CHECK_MS
@@ -143,6 +162,18 @@ export class LivePair {
     this.#sync.doubt()
     this.wake()
     return 1_000
+  }
+
+  /**
+   * Wakes the pair when the layout changes during a question about a missing disk. It reads the status from its file,
+   * because `sync run` in another process may have raised the question.
+   */
+  #pollLayout(): number | undefined {
+    const isAsking = asksAboutDisk(this.#components.files.readStatus(this.pair.id))
+    const layout = isAsking ? this.#disk.layout() : undefined
+    if (layout && !isDeepStrictEqual(layout, this.#polledLayout)) this.wake()
+    this.#polledLayout = layout
+    return isAsking ? LAYOUT_POLL_MS : undefined
   }
 
   #onHint(path: string | undefined): void {
@@ -221,6 +252,10 @@ export class LivePair {
     if (text !== '' && text !== this.#said) this.#log.warn(`${text}; see: dps-node sync status`)
     this.#said = text
   }
+}
+
+function asksAboutDisk({ halt }: SyncStatus): boolean {
+  return halt?.cause === 'mass-change' && halt.hasDiskChanged === true
 }
 
 /** Whether one of two paths of the drive is at or below the other. */
