@@ -337,6 +337,12 @@ test('a new pair ignores the files of a NAS, and lists the patterns, which can b
   expect(await drive()).toEqual({ photo: '1', '#recycle/old': '3' })
 })
 
+test('a pair with --no-ask lists the questions that it skips', async () => {
+  const { remote, ok } = start()
+  await ok('add', 'docs', remote, '--no-ask')
+  expect(await ok('ls')).toContain("doesn't ask about mass changes or restores")
+})
+
 test('patterns for one computer come from --ignore, and from the answer to keep ignoring', async () => {
   const { remote, sync, ok, json, put, drive } = start({
     '.dpsignore': '.env',

@@ -317,7 +317,7 @@ describe('a file is not gone', () => {
     vi.spyOn(a.disk, 'mountPoints').mockReturnValue(new Set(['in']))
     a.remove('in/one', 'in/two')
     const problems = expect.arrayContaining([
-      { path: 'in', reason: expect.stringContaining('mount point') },
+      { path: 'in', reason: expect.stringMatching(/mount point.*ignore it/) },
     ])
     expect([(await a.sync()).problems, await drive.tree()]).toEqual([problems, FILES])
   })

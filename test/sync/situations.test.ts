@@ -494,7 +494,9 @@ describe('19. a folder that was removed elsewhere', () => {
     b.write({ 'notes/deep/my.key': 'secret' })
     a.remove('notes')
     await a.sync()
-    const problems = [{ path: 'notes/deep', reason: expect.stringContaining('ignored files') }]
+    const problems = [
+      { path: 'notes/deep', reason: expect.stringMatching(/"my.key".*move or delete/) },
+    ]
     expect((await b.sync()).problems).toEqual(problems)
     expect(b.tree()).toEqual({ ...rest, 'notes/deep/my.key': 'secret' })
     expect(await drive.tree()).toEqual(rest)

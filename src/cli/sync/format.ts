@@ -70,7 +70,7 @@ export function settingsText({
     ignore.length > 0 && `ignores ${ignore.join(', ')}`,
     keepsRemoved && 'keeps removed files',
     limitBytesPerSecond > 0 && `at most ${humanBytes(limitBytesPerSecond)}/s`,
-    !asks && 'never asks',
+    !asks && "doesn't ask about mass changes or restores",
   ]
   return shown(parts.filter(Boolean).join('; '))
 }

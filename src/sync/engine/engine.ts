@@ -909,7 +909,7 @@ export class SyncEngine {
     )
     const problemOf = ({ item, reason }: { item: SyncItem; reason: string }) => ({
       path: pathOf(item),
-      reason,
+      reason: readableName(reason),
     })
     // Transfers end in any order.
     const sorted = failures.map(problemOf).sort((a, b) => (a.path < b.path ? -1 : 1))

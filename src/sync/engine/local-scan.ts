@@ -327,14 +327,14 @@ export class LocalScan {
     if (this.#mountPoints.has(path))
       return filter.isIgnored(path, true)
         ? ''
-        : 'it is a mount point, which needs a pair of its own'
+        : 'it is a mount point, which is never synced: ignore it, or mount it elsewhere'
     const stat = local.disk.stat(path)
     if (stat === undefined || (stat.kind === 'file' && isLitter(name))) return undefined
     if (filter.isIgnored(path, stat.kind === 'folder')) return ''
     if (!isText(name)) return 'its name is not UTF-8'
     if (stat.kind === 'other') return 'it is neither a file, a folder nor a symlink'
     if (stat.kind === 'folder' && stat.device !== this.#device) {
-      return 'it is on another file system, which needs a pair of its own'
+      return 'it is on another file system, which is never synced: ignore it, or move it elsewhere'
     }
     if (stat.kind === 'file') return { name, stat, content: undefined }
     const content = stat.kind === 'folder' ? '' : local.disk.readLink(path)

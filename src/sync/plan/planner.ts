@@ -246,8 +246,10 @@ class Planner {
     } else if (!this.#rules.writable[side]) this.#plan.diverged += item.folder ? 0 : 1
     else if (fate === 'undecided' || this.#isAsked(item, side)) this.#wait(item)
     else if (fate === 'pinned') {
-      const reason = 'it was removed in the cluster, and stays here because it has ignored files'
-      if (this.#isPinned(item)) this.#plan.obstacles.push({ item, reason })
+      const pin = this.#pinOf(item)
+      if (pin === undefined) return
+      const reason = `it was removed in the drive, and stays here because "${pin}" in it is not synced: move or delete that`
+      this.#plan.obstacles.push({ item, reason })
     } else {
       if (this.#isLoss(item, side)) this.#plan.losses[side].push(item)
       const goesWithParent =
@@ -297,14 +299,14 @@ class Planner {
     const fates = new Set(
       this.#tree.children(item, side).map((each) => this.#fateInRemoved(each, side)),
     )
-    if (side === 'local' && this.#isPinned(item)) fates.add('pinned')
+    if (side === 'local' && this.#pinOf(item) !== undefined) fates.add('pinned')
     return FATES_OF_FOLDERS.find((each) => fates.has(each)) ?? 'removed'
   }
 
-  /** Whether a local folder has entries that are not synced, and must not be removed with it. */
-  #isPinned({ folder }: SyncItem): boolean {
+  /** The name of an entry of a local folder that is not synced, and must not be removed with it. */
+  #pinOf({ folder }: SyncItem): string | undefined {
     const skipped = [...(folder?.skipped ?? [])]
-    return skipped.some(([name, reason]) => reason !== '' || !this.#rules.isSidecar?.(name))
+    return skipped.find(([name, reason]) => reason !== '' || !this.#rules.isSidecar?.(name))?.[0]
   }
 
   /** What a child means for its folder, which was removed on the other side. */

@@ -39,7 +39,7 @@ export function checkEqual(world: CheckedWorld, { name, disk, report }: Device):
 }
 
 /** The only problems that may outlast the faults. */
-const OBSTACLE = /forbids the name|is not synced|has ignored files|is not selected|doesn't tell/
+const OBSTACLE = /forbids the name|is not synced|is not selected|doesn't tell/
 
 /**
  * For any pair: what it doesn't leave out has arrived, or the report names an obstacle.
