@@ -6,13 +6,25 @@ import { NAS_PATTERNS, releaseFolder } from '../../src/sync/index.js'
 import { type LocalPeer, startPeer } from '../support/nodes.js'
 import { Drive, expectNoQuestion } from './computer.js'
 
-const USERS = { 'album/1.jpg': 'photo', 'recycle/@home': 'text', '#notes': 'text', _draft: 'text' }
+const USERS = {
+  'album/1.jpg': 'photo',
+  'recycle/@home': 'text',
+  '#notes': 'text',
+  _draft: 'text',
+  '.Trash-talk': 'text',
+  '@tmp/draft': 'text',
+}
 const SYSTEMS = {
   'album/@eaDir/1.jpg/SYNOPHOTO_THUMB_M.jpg': 'thumbnail',
   'album/._1.jpg': 'attributes',
   '#recycle/old': 'removed',
   '@Recycle/old': 'removed',
   '.zfs/snapshot/daily/old': 'snapshot',
+  'lost+found/#12': 'orphan',
+  '.Trash-1000/files/old': 'removed',
+  '$RECYCLE.BIN/S-1-5-21/old': 'removed',
+  '$Recycle.Bin/S-1-5-18/old': 'removed',
+  'System Volume Information/IndexerVolumeGuid': 'id',
 }
 
 let peer: LocalPeer

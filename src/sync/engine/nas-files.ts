@@ -1,4 +1,4 @@
-/** The files and folders that a NAS or a Mac adds to a shared folder. New pairs ignore them. */
+/** The files and folders that a NAS or an operating system adds to a disk or a shared folder. New pairs ignore them. */
 import { isUnfinishedMove } from '../../base/index.js'
 
 /** Patterns for the thumbnails and attributes of the files beside them. Without those files, they mean nothing. */
@@ -25,6 +25,12 @@ export const NAS_PATTERNS: readonly string[] = [
   // Netatalk's databases
   '.AppleDB',
   '.AppleDesktop',
+  // What Linux and Windows keep at the top of a disk. Synology's `@tmp` is left out, because people use that name too.
+  'lost+found',
+  '.Trash-[0-9]*',
+  '$RECYCLE.BIN',
+  '$Recycle.Bin',
+  'System Volume Information',
 ]
 
 /**
