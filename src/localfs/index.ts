@@ -5,6 +5,6 @@
  * Non-goals: listing folders (ingest).
  */
 export * from './local-writer.js'
-export { allMountPoints, allMounts, openFiles } from './procfs.js'
+export { openFiles } from './procfs.js'
 export { readSteadily } from './read-steadily.js'
 export * from './symlinks.js'

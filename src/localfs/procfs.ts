@@ -1,7 +1,6 @@
-/** What Linux tells about open files and mounts; see proc(5). Other systems have no `/proc`, and tell nothing. */
+/** What Linux tells about open files; see proc(5). Other systems have no `/proc`, and tell nothing. */
 import { lstatSync, readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs'
 import { basename } from 'node:path'
-import { type MountEntry, parseMountTable } from '../base/index.js'
 
 /** A line of `maps` for a mapped file: its inode and path. The second matches only shared and writable mappings. */
 const ANY_MAP = /^\S+ \S+ \S+ \S+ (\d+) +(\/.*)$/gm
@@ -50,16 +49,6 @@ export function openFiles({
 function inodeOf(link: string): number {
   const info = readFileSync(link.replace('/fd/', '/fdinfo/'), 'utf8')
   return Number(/^ino:\s*(\d+)$/m.exec(info)?.[1] ?? statSync(link).ino)
-}
-
-/** The mount table, in which a later entry covers earlier ones. */
-export function allMounts(): MountEntry[] {
-  return parseMountTable(ifVisible(() => readFileSync('/proc/self/mountinfo', 'utf8')) ?? '')
-}
-
-/** The absolute paths of all mount points. `stat` doesn't show a bind mount within one file system. */
-export function allMountPoints(): string[] {
-  return allMounts().map(({ point }) => point)
 }
 
 /** Undefined if the process has ended or is another user's, or if this is not Linux. */

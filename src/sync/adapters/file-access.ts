@@ -1,9 +1,7 @@
 /** Gives a new file the owner, group, extended attributes and ACL (acl(5)) of the file that it replaces. */
 import * as fs from 'node:fs'
-import { createRequire } from 'node:module'
 import { DpsError } from '../../base/index.js'
-
-type Xattr = typeof import('@napi-rs/xattr')
+import { xattr } from '../../filesystem/index.js'
 
 const { O_RDONLY, O_NOFOLLOW = 0, O_NONBLOCK = 0 } = fs.constants
 const POSIX_ACL = 'system.posix_acl_access'
@@ -80,15 +78,6 @@ function attributesOf(path: string): Map<string, Buffer> {
     else if (ESSENTIAL.test(name)) throw cannotKeep(`its attribute ${name}`)
   }
   return attributes
-}
-
-const require = createRequire(import.meta.url)
-let library: Xattr | undefined
-
-/** Loads the library for extended attributes. It has no compiled module for Windows. */
-export function xattr(): Xattr {
-  library ??= require('@napi-rs/xattr') as Xattr
-  return library
 }
 
 function cannotKeep(what: string, cause?: unknown): DpsError {

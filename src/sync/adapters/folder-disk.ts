@@ -10,7 +10,8 @@ import {
   WriteWatch,
 } from '../../base/index.js'
 import { fileNameProblem, localPath, nameOfBytes } from '../../content/index.js'
-import { allMountPoints, openFiles } from '../../localfs/index.js'
+import { allMountPoints, readLayout } from '../../filesystem/index.js'
+import { openFiles } from '../../localfs/index.js'
 import {
   changedMeanwhile,
   type DiskFile,
@@ -25,7 +26,6 @@ import {
 } from '../engine/index.js'
 import { diskStatOf } from './disk-stat.js'
 import { copyAccess, setOwner } from './file-access.js'
-import { readLayout } from './read-layout.js'
 
 const [read, writev, fsync] = [promisify(fs.read), promisify(fs.writev), promisify(fs.fsync)]
 const ftruncate = promisify(fs.ftruncate)

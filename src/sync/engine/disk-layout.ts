@@ -7,28 +7,13 @@
  * a disk returns. The pair treats those like a restore.
  */
 import type { MonotonicClock } from '../../base/index.js'
-import type { DiskLayout, SyncDisk } from './ports.js'
+import { hasLostPart } from '../../filesystem/index.js'
+import type { SyncDisk } from './ports.js'
 import type { KnownLayout, PairState } from './state.js'
 import { mayBeOutdatedCopy } from './step-back.js'
 
-/** A smaller change of the size, as a fraction, is not a disk. It shows that the size fluctuates, as on a share of ZFS. */
-const DISK_SHARE_MIN = 0.01
-/** A size that fluctuates must fall by this fraction between two scans. */
-const FLUCTUATING_SHARE_MIN = 0.2
 /** FUSE caches entries for a second by default, so a scan right after a change may still find the files of a lost disk. */
 const RESCAN_AFTER_MS = 2_000
-
-/** Whether `after` may lack a disk that `before` has. */
-function hasLostPart(before: DiskLayout, after: DiskLayout, fluctuates = false): boolean {
-  const share = fluctuates ? FLUCTUATING_SHARE_MIN : DISK_SHARE_MIN
-  // A disk that is mounted again replaces the size of the file system below its mount point, which may be larger.
-  const hasComparableSize = after.blocks > 0 && after.branches.length <= before.branches.length
-  return (
-    after.type !== before.type ||
-    before.branches.some((branch) => !after.branches.includes(branch)) ||
-    (hasComparableSize && after.blocks < before.blocks * (1 - share))
-  )
-}
 
 export class LayoutWatch {
   readonly #state: PairState

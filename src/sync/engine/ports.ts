@@ -1,7 +1,10 @@
 /** What the engine needs from the outside. The simulator replaces all of it. */
 import type { AbortOptions, DpsError } from '../../base/index.js'
+import type { DiskLayout } from '../../filesystem/index.js'
 import type { InodeNumber } from '../plan/index.js'
 import type { ChangedPlace } from './report.js'
+
+export type { DiskLayout }
 
 /** The result of lstat(2). Times are in milliseconds since the epoch, and may have fractions. */
 export interface DiskStat {
@@ -16,16 +19,6 @@ export interface DiskStat {
   ctimeMs: number
   /** 0 if the file system doesn't know it. */
   birthtimeMs: number
-}
-
-/** Describes the storage that a folder is on. It stays the same across a reboot. */
-export interface DiskLayout {
-  /** The type of the file system, as in statfs(2). 0 if it is unknown. */
-  type: number
-  /** The size of the file system, in its own unit. 0 if it is unknown, or says nothing about disks. */
-  blocks: number
-  /** Identifies the disks of a pool that hold a part of the folder. Empty if the system doesn't tell. */
-  branches: string[]
 }
 
 export interface DiskFile {

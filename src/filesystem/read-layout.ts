@@ -1,10 +1,10 @@
 /** Asks the system which storage a folder is on. */
 import { realpathSync, statfsSync } from 'node:fs'
 import { dirname, relative, resolve } from 'node:path'
-import { isWithin } from '../../base/index.js'
-import { allMountPoints, allMounts } from '../../localfs/index.js'
-import type { DiskLayout } from '../engine/index.js'
-import { xattr } from './file-access.js'
+import { isWithin } from '../base/index.js'
+import type { DiskLayout } from './layout.js'
+import { allMountPoints, allMounts } from './mount-points.js'
+import { xattr } from './xattr.js'
 
 /** Types as in statfs(2) of Linux. */
 const FUSE = 0x65735546

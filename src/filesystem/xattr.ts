@@ -1,0 +1,12 @@
+import { createRequire } from 'node:module'
+
+type Xattr = typeof import('@napi-rs/xattr')
+
+const require = createRequire(import.meta.url)
+let library: Xattr | undefined
+
+/** Loads the library for extended attributes. It has no compiled module for Windows. */
+export function xattr(): Xattr {
+  library ??= require('@napi-rs/xattr') as Xattr
+  return library
+}
