@@ -12,6 +12,13 @@ const OVERLAY = 0x794c7630
 const ZFS = 0x2fc12fc1
 const BTRFS = 0x9123683e
 const TMPFS = 0x01021994
+const NFS = 0x6969
+const CIFS = 0xff534d42
+const SMB2 = 0xfe534d42
+const V9FS = 0x01021997
+const AUFS = 0x61756673
+/** They may be pools, or shares of one. */
+const COMPOSITE_TYPES = [FUSE, NFS, CIFS, SMB2, V9FS, AUFS]
 /** Their sizes follow snapshots, other datasets or a setting, and their files never vanish with a disk. */
 const ELASTIC_TYPES = [ZFS, BTRFS, TMPFS]
 
@@ -28,7 +35,7 @@ export function readLayout(folder: string): DiskLayout {
       type,
       blocks: ELASTIC_TYPES.includes(type) ? 0 : blocks,
       branches: withMounts(
-        type === FUSE ? branchesOf(folder) : type === OVERLAY ? layersOf(folder) : [],
+        type === FUSE ? branchPathsOf(folder) : type === OVERLAY ? layersOf(folder) : [],
       ),
     }
   } catch (error) {
@@ -37,9 +44,12 @@ export function readLayout(folder: string): DiskLayout {
   }
 }
 
-/** Lists the folder's paths in the branches of a mergerfs pool that have it; see "file / directory xattrs" in mergerfs(1). */
-function branchesOf(folder: string): string[] {
-  // The library follows no symlink, and the folder of a pair may be one.
+/**
+ * Lists the folder's paths in the branches of a mergerfs pool that have it; see "file / directory xattrs" in mergerfs(1).
+ * Empty on other file systems. Not for Windows.
+ */
+export function branchPathsOf(folder: string): string[] {
+  // The library follows no symlink, and the folder may be one.
   const paths = xattr().getAttributeSync(`${folder}/.`, 'user.mergerfs.allpaths')
   return paths === null ? [] : String(paths).split('\0')
 }
@@ -68,4 +78,9 @@ function withMounts(paths: readonly string[]): string[] {
     `${path} on ${points.findLast((point) => isWithin(path, point)) ?? '/'}`,
     ...points.filter((point) => point.startsWith(`${path}/`)),
   ])
+}
+
+/** Whether a file system can stay mounted while a part of its files is missing. Only Linux tells this. */
+export function mayHaveParts({ type }: DiskLayout): boolean {
+  return COMPOSITE_TYPES.includes(type)
 }

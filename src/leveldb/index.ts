@@ -11,6 +11,7 @@
 export * from './database.js'
 export { destroyLevel, durableLevel } from './durable-level.js'
 export { copyReadable, fileReader, readWholeFile } from './file-reader.js'
+export { guardDatabases } from './guards.js'
 export { linkedCopy } from './linked-copy.js'
 export { fileNameOf, type ListedTable, listTables } from './manifest.js'
 export { BOTH_COPIES, MIRROR, mirroredLevel } from './mirrored.js'
@@ -33,7 +34,7 @@ export {
   replaceLevel,
   salvageLevel,
 } from './salvage.js'
-export { corruptDatabase, scanLevel } from './scan.js'
+export { corruptDatabase, missingLevelFiles, scanLevel } from './scan.js'
 export { fileBytes, levelBytes } from './size.js'
 export { isWholeTable } from './table.js'
 export {

@@ -15,6 +15,7 @@ import type { Level } from 'level'
 import { type DpsError, fileSystemSpace } from '../base/index.js'
 import { levelError } from './database.js'
 import { durableLevel } from './durable-level.js'
+import { passGuards } from './guards.js'
 import { listTables } from './manifest.js'
 import { writeBatch } from './write-batch.js'
 
@@ -172,6 +173,7 @@ export class Reopening<K, V> extends AbstractLevel<Format, K, V> {
 
   async #reopen(): Promise<void> {
     try {
+      await passGuards(this.#path)
       await this.#makeRoom?.(1.5 * FREE_BYTES_MIN)
       const { freeBytes } = await fileSystemSpace(this.#path)
       if (freeBytes < FREE_BYTES_MIN) return

@@ -13,6 +13,7 @@ import { join } from 'node:path'
 import { renamePath, syncFolder } from '../base/index.js'
 import { decodeBatch, encodeBatch, internalKeyOf, type LevelEntry } from './entries.js'
 import { fileReader } from './file-reader.js'
+import { passGuards } from './guards.js'
 import { completeRecords, encodeLevelLog, readLevelLog } from './log-format.js'
 import {
   encodeManifest,
@@ -92,6 +93,7 @@ function lostFiles(path: string): Promise<string[]> {
  * @throws the errors of the file system. The database then still has all its files, some of them perhaps in `lost/`
  */
 export async function repairLevel(path: string, options: RepairOptions): Promise<ChangedRange[]> {
+  await passGuards(path)
   return new Repair(path, await scanLevel(path), options).run()
 }
 

@@ -81,11 +81,7 @@ async function scan(
   ) as [string[], string[]]
   const isNew = !names.includes('CURRENT') && tables.length + logs.length === 0
   if (isNew) return { manifest, names, missing: [], faults: [] }
-  const present = new Set([...tables, ...logs].map(numberOf))
-  const missing = [...manifest.tables.keys()]
-    .filter((number) => !present.has(number))
-    .map((number) => fileNameOf(number, 'ldb'))
-  if (manifest.log > 0 && !present.has(manifest.log)) missing.push(fileNameOf(manifest.log, 'log'))
+  const missing = missingFrom(names, manifest)
   const faults = manifest.fault === undefined ? [] : [manifest.fault]
   faults.push(...missing.map((name) => `its file ${name} is missing`))
   const read = fileReader()
@@ -102,6 +98,34 @@ async function scan(
     if (file !== undefined && !isWholeTable(file)) faults.push(name)
   }
   return { manifest, names, missing, faults }
+}
+
+/** Returns the tables and the log that MANIFEST names, but that are not among `names`. */
+function missingFrom(names: string[], manifest: LevelManifest): string[] {
+  const files = names.filter((name) => TABLE_NAME.test(name) || LOG_NAME.test(name))
+  const present = new Set(files.map(numberOf))
+  const missing = [...manifest.tables.keys()]
+    .filter((number) => !present.has(number))
+    .map((number) => fileNameOf(number, 'ldb'))
+  if (manifest.log > 0 && !present.has(manifest.log)) missing.push(fileNameOf(manifest.log, 'log'))
+  return missing
+}
+
+/**
+ * Returns the names of the files that a database is missing, and none for an empty folder. Unlike {@link scanLevel}, it
+ * reads only CURRENT and MANIFEST, and ignores corruption. The database may be open.
+ */
+export async function missingLevelFiles(path: string): Promise<string[]> {
+  for (let manifest = await readManifest(path); ; ) {
+    const names = await readdir(path).catch(() => [] as string[])
+    if (names.length === 0) return []
+    const roots = ['CURRENT', manifest.name].filter((name) => name !== '' && !names.includes(name))
+    const missing = [...roots, ...(manifest.fault ? [] : missingFrom(names, manifest))]
+    if (missing.length === 0) return missing
+    const now = await readManifest(path)
+    if (now.name === manifest.name && now.bytes === manifest.bytes) return missing
+    manifest = now
+  }
 }
 
 /** Whether a log has lost records that were synced. */

@@ -51,6 +51,7 @@ import { durabilityPlane } from './durability.js'
 import { type Environment, tableOf } from './environment.js'
 import { gatewayPlane } from './gateway.js'
 import { metadataPlane } from './metadata.js'
+import { watchPool } from './pool-watch.js'
 import type { NodeSettings } from './settings.js'
 import { type Storage, storageOf } from './storage.js'
 
@@ -170,7 +171,10 @@ async function startParts(
   askToStop: () => void,
 ): Promise<Running> {
   setMemoryBudget(settings.node.memoryBytes)
-  const dir = await DataDir.open(settings.dataDir, { create: !settings.offline })
+  const dir = await DataDir.open(settings.dataDir, {
+    create: !settings.offline,
+    acceptsLoss: settings.repair,
+  })
   setDataDiskSize(await diskBytesOf(dir.paths.root))
   const undo: (() => Promise<unknown>)[] = [() => dir.close()]
   undo.push(async () => setDataDiskSize(Number.POSITIVE_INFINITY))
@@ -204,6 +208,7 @@ async function startParts(
     for (const warning of [dir.warning, identity.warning, keysWarning])
       if (warning !== undefined) log.warn(warning)
     if (dir.exposure !== undefined) log.warn({ hint: dir.exposure.hint }, dir.exposure.message)
+    if (dir.pool !== undefined) undo.push(watchPool(dir.pool, log, askToStop))
     const metrics = new Metrics()
     metrics.collectProcess()
     workerMetrics(metrics, workers)

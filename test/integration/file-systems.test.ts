@@ -7,6 +7,7 @@ import { describe, expect, test } from 'vitest'
 import { originOfDirectory, renewStamp } from '../../src/metadata/cluster/directory-stamp.js'
 import { canMountExfat, exfatDisk } from '../support/exfat.js'
 import { canMountWith, mergerfsMount, ntfsMount } from '../support/nas-file-systems.js'
+import { canMountPool, mergerfsPool } from '../support/pool.js'
 import { runCli, spawnNode, type TestNode } from '../support/processes.js'
 import { eventually, tempDir } from '../support/temp.js'
 
@@ -98,6 +99,89 @@ describe.skipIf(!canMountWith('mergerfs'))('mergerfs', () => {
     await renewStamp(folder)
     restoreFromBackup(folder)
     expect(await originOfDirectory(folder)).toBe('unknown')
+  })
+})
+
+describe.skipIf(!canMountPool())('a pool that loses a disk', () => {
+  const MISSING_DISK = /a disk of its pool[\s\S]*mount all disks[\s\S]*verify --repair/
+
+  /** Starts a node whose data directory has its files on both disks. */
+  async function nodeOnPool(extra = WITH_MMAP) {
+    const { path, disks } = mergerfsPool({ policy: 'rand', extra })
+    const node = await spawnNode({ dataDir: folderIn(path) })
+    await node.ok(['put', '-', '/file'], { input: TEXT })
+    const [kept, lost] = disks.map((disk) => join(disk.path, 'dps')) as [string, string]
+    return { node, disk: disks[1], kept, lost }
+  }
+
+  const drain = (from: string, to: string) =>
+    execFileSync('sh', ['-c', 'cp -a "$0/." "$1" && rm -r "$0"', from, to])
+
+  test.each([
+    ['with witnesses', WITH_MMAP, true],
+    ['without a record, as from 0.2.0', WITH_MMAP, false],
+    ['on a pool that hides its branches', `${WITH_MMAP},xattr=nosys`, true],
+  ])('a data directory is refused unchanged until it returns: %s', async (_, extra, hasRecord) => {
+    const { node, disk, kept } = await nodeOnPool(extra)
+    await node.stop()
+    if (!hasRecord) rmSync(join(node.dataDir, 'dps-pool'), { recursive: true })
+    disk.unmount()
+    const before = filesIn(kept)
+    await expect(node.start()).rejects.toThrow(MISSING_DISK)
+    expect(filesIn(kept)).toEqual(before)
+    disk.mount()
+    await node.start()
+    expect(await read(node)).toBe(TEXT)
+  })
+
+  test('a running node stops, and starts without the disk once that is drained', async () => {
+    const { node, disk, kept, lost } = await nodeOnPool()
+    disk.unmount()
+    await eventually('the stop', () => node.log.includes('the node stops: a part of'))
+    await node.stop()
+    disk.mount()
+    drain(lost, kept)
+    disk.unmount()
+    await node.start()
+    expect(await read(node)).toBe(TEXT)
+  })
+
+  test('verify --repair accepts the loss, and the disk is refused if it returns after all', async () => {
+    const { node, disk, kept, lost } = await nodeOnPool()
+    await node.stop()
+    // Only a file that leaves no trace in a database is lost.
+    execFileSync('mv', [join(lost, 'dps-pool'), join(disk.path, 'aside')])
+    drain(lost, kept)
+    mkdirSync(lost)
+    execFileSync('mv', [join(disk.path, 'aside'), join(lost, 'dps-pool')])
+    disk.unmount()
+    await expect(node.start()).rejects.toThrow(MISSING_DISK)
+    // Otherwise the pool would write to the empty mount point.
+    execFileSync('mount', ['-t', 'tmpfs', '-o', 'ro', 'dps', disk.path])
+    await node.ok(['verify', '--repair'])
+    await node.start()
+    expect(await read(node)).toBe(TEXT)
+    await node.stop()
+    disk.mount()
+    await expect(node.start()).rejects.toThrow('mixes two different versions')
+  })
+
+  test('an added disk counts as missing, and is used again without a restart', async () => {
+    const { path, disks } = mergerfsPool({ policy: 'rand', extra: WITH_MMAP })
+    const node = await spawnNode()
+    await node.ok(['disk', 'add', folderIn(path)])
+    await node.ok(['disk', 'retire', join(node.dataDir, 'disk')])
+    await node.ok(['put', '-', '/file'], { input: TEXT })
+    await node.ok(['disk', 'add', tempDir(), '--capacity', '1G'])
+    await node.stop()
+    disks[1].unmount()
+    const before = filesIn(disks[0].path)
+    await node.start()
+    expect(await healthOf(node)).toMatch(MISSING_DISK)
+    expect(filesIn(disks[0].path)).toEqual(before)
+    disks[1].mount()
+    await eventually('the disk', async () => !MISSING_DISK.test(await healthOf(node)))
+    expect(await read(node)).toBe(TEXT)
   })
 })
 

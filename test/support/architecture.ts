@@ -11,6 +11,7 @@ import ts from 'typescript'
 export const LAYERS: Readonly<Record<string, number>> = {
   base: 0,
   content: 1,
+  filesystem: 1,
   leveldb: 1,
   placement: 1,
   parsing: 1,

@@ -26,8 +26,9 @@ export interface PoolDisk {
  *
  * @param options.sharesDisk both branches are folders of one file system
  * @param options.policy mergerfs's `category.create`. With the default, renames between the disks fail with EXDEV
+ * @param options.extra more mount options
  */
-export function mergerfsPool({ sharesDisk = false, policy = 'epmfs' } = {}): {
+export function mergerfsPool({ sharesDisk = false, policy = 'epmfs', extra = '' } = {}): {
   path: string
   disks: [PoolDisk, PoolDisk]
   /** Mounts the pool again. Of several copies of a file, that on the first disk is visible. */
@@ -47,7 +48,7 @@ export function mergerfsPool({ sharesDisk = false, policy = 'epmfs' } = {}): {
   }
   const disks: [PoolDisk, PoolDisk] = [disk('1', 'size=400M'), disk('2', 'size=100M')]
   const path = folder('pool')
-  const options = `minfreespace=1M,use_ino,cache.entry=0,cache.attr=0,category.create=${policy}`
+  const options = `${extra && `${extra},`}minfreespace=1M,use_ino,cache.entry=0,cache.attr=0,category.create=${policy}`
   const mountPool = (branches: PoolDisk[]) =>
     run('mergerfs', branches.map((each) => each.path).join(':'), path, '-o', options)
   const setBranches = (branches: PoolDisk[]) => {

@@ -49,6 +49,8 @@ export async function ensureDataDir(settings: Settings): Promise<boolean> {
   const created = !hasDataDir(dataDir)
   const { DataDir } = await import('../../store/index.js')
   await DataDir.checkFormat(dataDir)
+  // A new `config.toml` would hide the one on a missing disk.
+  await DataDir.checkPool(dataDir)
   if (created) {
     const directory = await DataDir.open(dataDir, { create: true })
     await directory.close()

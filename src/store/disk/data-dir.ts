@@ -16,6 +16,8 @@ import { checkDiskFormat, diskIdOf, eraseDisk, otherDisks } from './disk-list.js
 import { makeRoom } from './disk-space.js'
 import { exposureByOwner, PROBE_FOLDER, probeFileSystem } from './file-system-probe.js'
 import { LockFile } from './lock-file.js'
+import { DATA_DIRECTORY } from './missing-files.js'
+import { POOL_FOLDER, PoolGuard } from './pool-guard.js'
 import { makePrivate } from './private-folder.js'
 
 const EXIT_NO_DATA_DIR = 10
@@ -55,13 +57,16 @@ export class DataDir {
   readonly warning: string | undefined
   /** A warning if the file system can't keep the directory from other users. */
   readonly exposure: DpsError | undefined
+  /** Set if the directory is on a file system that can lose a part, such as a pool. */
+  readonly pool: PoolGuard | undefined
   readonly #lock: LockFile
 
   private constructor(
     paths: DataDirPaths,
     lock: LockFile,
-    { warning, exposure }: Pick<DataDir, 'warning' | 'exposure'>,
+    { warning, exposure, pool }: Pick<DataDir, 'warning' | 'exposure' | 'pool'>,
   ) {
+    this.pool = pool
     this.exposure = exposure
     this.paths = paths
     this.warning = warning
@@ -98,13 +103,18 @@ export class DataDir {
   /**
    * Locks the directory for this process until {@link close}.
    *
-   * @throws FAILED_PRECONDITION when there is no data directory (exit 10), when another process
+   * @param options.acceptsLoss opens it even if a disk of its pool is missing
+   * @throws UNAVAILABLE when a disk of its pool is missing; FAILED_PRECONDITION when there is no data directory (exit 10), when another process
    * uses it (exit 11), when it has another format, when the folder holds other files, or when its file system
    * can't hold databases (in these cases nothing is touched); DATA_LOSS when its version file is corrupt and has no intact copy.
    */
-  static async open(path: string, { create }: { create: boolean }): Promise<DataDir> {
+  static async open(
+    path: string,
+    { create, acceptsLoss = false }: { create: boolean; acceptsLoss?: boolean },
+  ): Promise<DataDir> {
     const paths = DataDir.pathsOf(path)
     await DataDir.checkFormat(path)
+    let pool = await inspectPool(paths, acceptsLoss)
     if (!(await DataDir.exists(path))) {
       if (!create) {
         throw new DpsError('FAILED_PRECONDITION', `no data directory at ${paths.root}`, {
@@ -124,6 +134,7 @@ export class DataDir {
       }
       await refuseForeignFolder(paths.root)
       await makeRoot(paths.root)
+      pool ??= await inspectPool(paths, acceptsLoss)
     }
     const lock = await takeLock(paths)
     try {
@@ -132,7 +143,8 @@ export class DataDir {
       const probed = await probeFileSystem(paths.root)
       const exposure = probed.exposure ?? (await exposureByOwner(paths.root))
       const warning = await checkVersion(paths, create)
-      return new DataDir(paths, lock, { warning, exposure })
+      await pool?.start()
+      return new DataDir(paths, lock, { warning, exposure, pool })
     } catch (error) {
       await lock.release()
       throw error
@@ -156,6 +168,11 @@ export class DataDir {
     await checkDiskFormat(root)
   }
 
+  /** Checks without changing anything that no disk of the directory's pool is missing. @throws as `PoolGuard.inspect` */
+  static async checkPool(path: string): Promise<void> {
+    await inspectPool(DataDir.pathsOf(path), false)
+  }
+
   /** From now on, programs of a lower feature level refuse the directory. The level never falls. */
   static async raiseLevel(path: string, level: number): Promise<void> {
     const { root } = DataDir.pathsOf(path)
@@ -174,6 +191,7 @@ export class DataDir {
   }
 
   async close(): Promise<void> {
+    await this.pool?.stop()
     await this.#lock.release()
   }
 
@@ -193,6 +211,7 @@ export class DataDir {
       // The version file is deleted last: without it, the rest would look like a damaged
       // directory.
       for (const data of [
+        POOL_FOLDER,
         paths.disk,
         paths.disks,
         paths.meta,
@@ -228,6 +247,10 @@ export class DataDir {
  */
 const EXPECTED = /^(config\.toml|identity\.key|lock|sync|version\.json|lost\+found)(\.|$)/
 
+function inspectPool({ root }: DataDirPaths, acceptsLoss: boolean): Promise<PoolGuard | undefined> {
+  return PoolGuard.inspect({ folder: root, kind: DATA_DIRECTORY, dataDir: root, acceptsLoss })
+}
+
 /** A disk that isn't mounted keeps its files. */
 async function eraseOtherDisks({ root }: DataDirPaths): Promise<void> {
   for (const { id, path } of await otherDisks(root)) {
@@ -238,7 +261,9 @@ async function eraseOtherDisks({ root }: DataDirPaths): Promise<void> {
 async function refuseForeignFolder(path: string): Promise<void> {
   // If the folder is missing or unreadable, the following mkdir reports the problem.
   const names = await readdir(path).catch(() => [])
-  const foreign = names.find((name) => !EXPECTED.test(name) && name !== PROBE_FOLDER)
+  const foreign = names.find(
+    (name) => !EXPECTED.test(name) && ![PROBE_FOLDER, POOL_FOLDER].includes(name),
+  )
   if (foreign === undefined) return
   const what = `${path} is not a data directory and not empty: it contains ${JSON.stringify(foreign)}`
   throw new DpsError('FAILED_PRECONDITION', what, {
@@ -333,5 +358,5 @@ async function checkVersion(paths: DataDirPaths, create: boolean): Promise<strin
 }
 
 function versionHint({ version }: DataDirPaths): string {
-  return `create it again with: ${writeCommand(version, JSON.stringify({ dataFormat: FORMAT }))}`
+  return `check that all of its disks are mounted, then create it again with: ${writeCommand(version, JSON.stringify({ dataFormat: FORMAT }))}`
 }

@@ -19,10 +19,12 @@ import {
   writeCommand,
 } from '../../base/index.js'
 import { PROBE_FOLDER, probeFileSystem } from './file-system-probe.js'
+import { POOL_FOLDER } from './pool-guard.js'
 
 const MARKER = 'disk.json'
 /** The files of a disk. Everything else in its folder belongs to others. */
 const FILES = [
+  POOL_FOLDER,
   'chunks',
   'index',
   'index.broken',

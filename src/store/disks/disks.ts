@@ -46,6 +46,8 @@ import {
 } from '../disk/disk-list.js'
 import { makeRoom, unknownSizeError } from '../disk/disk-space.js'
 import { type ProbeResult, probeFileSystem } from '../disk/file-system-probe.js'
+import { DISK } from '../disk/missing-files.js'
+import { PoolGuard } from '../disk/pool-guard.js'
 import { makePrivate } from '../disk/private-folder.js'
 import { StallWatch } from '../disk/stall-watch.js'
 import { DriveSensors, type DriveState } from './drive-sensors.js'
@@ -89,9 +91,16 @@ export interface DiskInfo extends DriveState {
 interface Opened extends JoinedDisk, ProbeResult {
   id: string
   store: LevelChunkStore
+  pool: PoolGuard | undefined
   /** The value of `store.losses` that was last reported. */
   reportedLosses: number
   leave(): void
+}
+
+/** The result of a check of a disk. */
+interface DiskCheck {
+  /** The id in its marker. Undefined if it has none, or if a disk of its pool is missing. */
+  id: string | undefined
 }
 
 interface Disk {
@@ -102,7 +111,7 @@ interface Disk {
   downSinceMs: number
   stalls: StallWatch
   /** Set while a check waits for the disk. */
-  looking?: Promise<{ id: string | undefined }> | undefined
+  looking?: Promise<DiskCheck> | undefined
   /** The last warning about its marker, so that one which can't be repaired isn't logged at every check. */
   markerWarning?: string | undefined
   /** Set until the store of a broken disk is closed. That takes as long as the disk hangs. */
@@ -173,7 +182,7 @@ export class Disks implements Part {
   async stop(): Promise<void> {
     await this.#watcher.stop()
     await this.#changing.close()
-    for (const { opened, closing } of this.#disks) await (opened?.store.stop() ?? closing)
+    for (const { opened, closing } of this.#disks) await (opened ? closeDisk(opened) : closing)
   }
 
   #diskOf(listed: ListedDisk): Disk {
@@ -487,7 +496,7 @@ export class Disks implements Part {
     if (opened.hasLatePut || this.#faults().some((fault) => !faults.includes(fault))) return false
     this.#assertErasable(disk, opened, uncopied)
     await this.#remove(disk)
-    await store.stop()
+    await closeDisk(opened)
     const reason = 'every chunk was read from another disk'
     this.#components.log.info({ disk: path, reason }, 'erasing a retired disk')
     await eraseDisk(path)
@@ -612,7 +621,9 @@ export class Disks implements Part {
     const { log, onDamage } = this.#components
     const { reserveBytes, repair, capacityBytes, layout, peerId } = this.#init
     const path = this.#list.pathOf(listed)
+    let pool: PoolGuard | undefined
     try {
+      pool = await this.#inspectPool(path)
       if (!isOwn(listed) && (await readMarker(path))?.id !== listed.id) {
         const marker = await markerFileOf(path)
           .read()
@@ -637,6 +648,7 @@ export class Disks implements Part {
           sequence: this.#sequence,
         },
       )
+      await pool?.start()
       await store.start()
       const { id = '' } = (await readMarker(path)) ?? {}
       // From now on, a disk with another id was emptied or replaced.
@@ -645,12 +657,35 @@ export class Disks implements Part {
       disk.opened = Object.assign(joined, {
         id,
         exposure,
+        pool,
         reportedLosses: 0,
         leave: this.chunks.add(joined),
       })
       disk.problem = undefined
     } catch (error) {
-      disk.problem = toDpsError(error)
+      await pool?.stop()
+      const problem = toDpsError(error)
+      // The disk is tried again every few seconds.
+      if (problem.code === 'NOT_FOUND' && disk.problem?.code !== 'NOT_FOUND')
+        log.warn({ hint: problem.hint }, problem.message)
+      disk.problem = problem
+    }
+  }
+
+  /** @throws NOT_FOUND if a disk of the pool below the folder is missing, so that it counts as not mounted */
+  async #inspectPool(folder: string): Promise<PoolGuard | undefined> {
+    const { paths, repair } = this.#init
+    try {
+      return await PoolGuard.inspect({
+        folder,
+        kind: DISK,
+        dataDir: paths.root,
+        acceptsLoss: repair,
+      })
+    } catch (cause) {
+      const { code, message, hint } = toDpsError(cause)
+      if (code !== 'UNAVAILABLE' || hint === undefined) throw cause
+      throw new DpsError('NOT_FOUND', message, { hint })
     }
   }
 
@@ -679,7 +714,7 @@ export class Disks implements Part {
   }
 
   /** Reads the id in the marker of a disk. @returns undefined if the disk doesn't answer now */
-  async #look(disk: Disk): Promise<{ id: string | undefined } | undefined> {
+  async #look(disk: Disk): Promise<DiskCheck | undefined> {
     const { stalls } = disk
     // Each call that hangs blocks a thread, so no further one is made.
     if (disk.looking !== undefined || stalls.problem() !== undefined) return undefined
@@ -698,6 +733,7 @@ export class Disks implements Part {
 
   /** Returns the id in the marker of a disk, and repairs the marker if it is that of the open disk. */
   async #pollMarker(disk: Disk): Promise<string | undefined> {
+    if (await disk.opened?.pool?.problem()) return undefined
     const file = markerFileOf(this.#list.pathOf(disk.listed))
     const { value, repair } = (await file.read().catch(() => undefined)) ?? {}
     if (value === undefined || value.id !== disk.opened?.id) return value?.id
@@ -708,11 +744,8 @@ export class Disks implements Part {
     return value.id
   }
 
-  async #closeBroken(
-    disk: Disk,
-    { id, store, leave }: Opened,
-    found: { id: string | undefined } | undefined,
-  ): Promise<void> {
+  async #closeBroken(disk: Disk, opened: Opened, found: DiskCheck | undefined): Promise<void> {
+    const { id, store, leave } = opened
     const path = this.#list.pathOf(disk.listed)
     const isEmptied = found !== undefined && found.id !== id
     // A single disk opens itself again, and so does a full or read-only one. Until then its chunks can be read.
@@ -733,7 +766,7 @@ export class Disks implements Part {
     const closed = () => {
       disk.closing = undefined
     }
-    disk.closing = store.stop().then(closed, closed)
+    disk.closing = closeDisk(opened).then(closed, closed)
     if (disk.stalls.problem() === undefined) await disk.closing
   }
 
@@ -770,6 +803,10 @@ export interface RetireProgress {
   movedBytes: number
   /** True in the last message: nothing is left on the disk. */
   isEmpty: boolean
+}
+
+async function closeDisk({ store, pool }: Opened): Promise<void> {
+  await store.stop().finally(() => pool?.stop())
 }
 
 async function refuseUnknownSize(path: string): Promise<void> {

@@ -1,0 +1,29 @@
+import { PacedWorker, systemTime } from '../base/index.js'
+import type { Log } from '../observability/index.js'
+import type { DataDir } from '../store/index.js'
+
+const CHECK_MS = 2_000
+
+/**
+ * Stops the node when the pool below its data directory loses a disk, because it would otherwise write a state that
+ * doesn't fit the files on that disk.
+ *
+ * @returns a function that ends the watch
+ */
+export function watchPool(
+  pool: NonNullable<DataDir['pool']>,
+  log: Log,
+  askToStop: () => void,
+): () => Promise<void> {
+  const check = async () => {
+    const problem = await pool.problem()
+    if (problem !== undefined) {
+      log.error({ hint: problem.hint }, `the node stops: ${problem.message}`)
+      askToStop()
+    }
+    return CHECK_MS
+  }
+  const worker = new PacedWorker({ ...systemTime, log }, check, { name: 'pool-check' })
+  worker.start()
+  return () => worker.stop()
+}
