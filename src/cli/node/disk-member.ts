@@ -61,7 +61,7 @@ export async function serveDisk({ signal, io }: CommandContext): Promise<number>
     const { drives } = await locationOf([diskPath])
     await send({ ready: { peerId: node.peerId, addrs: node.addrs(), api: node.api, drives } })
     const signalled = signal.aborted ? Promise.resolve() : once(signal, 'abort')
-    await Promise.race([hostEnded, signalled.then(() => delay(HOST_STOP_MS))])
+    await Promise.race([hostEnded, node.stopped, signalled.then(() => delay(HOST_STOP_MS))])
     return 0
   } catch (error) {
     return await fail(error)
