@@ -50,7 +50,9 @@ export class MachineReporter {
       disks: disks.slice(0, REPORTED_DISKS_MAX).map(({ path, ...disk }) => {
         // The other members must know that a repair may bring files back.
         const state = damaged.includes(disk.id) ? 'failing' : disk.state
-        return { ...disk, state, path: path.slice(-REPORTED_PATH_CHARS_MAX) }
+        // In a report, a capacity of 0 means that the disk is not ready.
+        const capacityBytes = disk.capacityBytes || disk.usedBytes
+        return { ...disk, state, capacityBytes, path: path.slice(-REPORTED_PATH_CHARS_MAX) }
       }),
       links: this.#links(),
       apiPort: this.apiPort,

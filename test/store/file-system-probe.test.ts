@@ -117,7 +117,7 @@ test('a disk that reports no size says so, and stores files once it has a capaci
   await disks.add(folder, { ...OWNER, capacityBytes: 10_000_000 })
   await disks.chunks.put([randomChunk(1000)])
   expect(await disks.list()).toMatchObject([
-    { freeBytes: 0, leftBytes: 0 },
+    { freeBytes: 0, leftBytes: 0, capacityBytes: 0 },
     { state: 'ok', capacityBytes: 10_000_000 },
   ])
   expect(disks.warnings()).toHaveLength(1)

@@ -3,6 +3,7 @@ import { basename, relative, resolve } from 'node:path'
 import type { NodeDisk } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { unfinished } from '../api/unfinished.js'
+import { hasUnknownSize } from '../output/disk-size.js'
 import { tilde } from '../output/errors.js'
 import { humanBytes, shown } from '../output/format.js'
 import { confirmLoss } from '../questions.js'
@@ -24,15 +25,17 @@ export const diskList: CliCommand = async (context) => {
 }
 
 function printDisks(context: CommandContext, disks: readonly NodeDisk[]): void {
-  const rows = disks.map(({ id, path, state, usedBytes, leftBytes, celsius, hoursOn }) => [
-    id.slice(0, ID_CHARS),
-    shown(tilde(path)),
-    state,
-    isOpen(state) ? `${humanBytes(usedBytes)} used` : '',
-    isOpen(state) ? `${humanBytes(leftBytes)} free` : '',
-    celsius > 0 ? `${celsius} °C` : '',
-    hoursOn > 0 ? `${(hoursOn / HOURS_OF_YEAR).toFixed(1)} years on` : '',
-  ])
+  const rows = disks.map(
+    ({ id, path, state, usedBytes, leftBytes, capacityBytes, celsius, hoursOn }) => [
+      id.slice(0, ID_CHARS),
+      shown(tilde(path)),
+      hasUnknownSize({ state, capacityBytes }) ? 'size unknown' : state,
+      isOpen(state) ? `${humanBytes(usedBytes)} used` : '',
+      isOpen(state) && capacityBytes > 0 ? `${humanBytes(leftBytes)} free` : '',
+      celsius > 0 ? `${celsius} °C` : '',
+      hoursOn > 0 ? `${(hoursOn / HOURS_OF_YEAR).toFixed(1)} years on` : '',
+    ],
+  )
   context.table(rows, 1)
 }
 

@@ -9,6 +9,7 @@ import { type CliCommand, type CommandContext, noNodeError } from '../api/contex
 import { pastLine } from '../content/du.js'
 import { askDevice } from '../device/control.js'
 import { deviceStatus } from '../device/status.js'
+import { hasUnknownSize } from '../output/disk-size.js'
 import { EXIT_PARTLY, tilde } from '../output/errors.js'
 import { columns, count, grouped, humanBytes, humanTime, shown } from '../output/format.js'
 import { publicJson, rightsOf } from '../output/public-buckets.js'
@@ -198,6 +199,10 @@ function statusScreen(context: CommandContext, answer: StatusResponse): void {
   }
   if (answer.online) row('Peers', `${grouped(answer.peers)} connected`)
   for (const disk of answer.disks) {
+    if (hasUnknownSize(disk)) {
+      row('Disk', `${tilde(disk.path)}  ${humanBytes(disk.usedBytes)} used, size unknown`)
+      continue
+    }
     const space = `${humanBytes(disk.usedBytes)} used, ${humanBytes(disk.freeBytes)} free`
     const marks = disk.state === '' || disk.state === 'ok' ? '' : `  ${disk.state}`
     row('Disk', `${tilde(disk.path)}  ${space} of ${humanBytes(disk.capacityBytes)}${marks}`)

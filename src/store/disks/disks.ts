@@ -84,6 +84,7 @@ export interface DiskInfo extends DriveState {
   freeBytes: number
   /** How much can still be stored. */
   leftBytes: number
+  /** 0 if it is not known. */
   capacityBytes: number
   state: 'ok' | 'full' | 'failing' | 'missing' | 'retiring'
 }
@@ -304,7 +305,8 @@ export class Disks implements Part {
         if (stalls.problem() !== undefined) return { id, path, ...none, state: 'failing' }
         const found = await store.stats(options).catch(unlessUnavailable)
         if (found === undefined) return { id, path, ...none, state: 'failing' }
-        const { usedBytes, leftBytes, capacityBytes, ...stats } = found
+        const { usedBytes, leftBytes, ...stats } = found
+        const capacityBytes = store.isUnmeasured ? 0 : stats.capacityBytes
         const freeBytes = Math.max(0, Math.min(stats.freeBytes, capacityBytes - usedBytes))
         const space = { usedBytes, freeBytes, leftBytes, capacityBytes, ...drive }
         let state: DiskInfo['state'] = leftBytes < FULL_BYTES ? 'full' : 'ok'
