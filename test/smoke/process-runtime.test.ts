@@ -19,6 +19,7 @@ test('memory limit: node.memory bounds the heap of the process that was started'
   expect(heapLimitBytes).toBe(300 * MIB)
   // Service managers watch this process.
   expect(pid).toBe(node.pid)
+  expect(env.MALLOC_ARENA_MAX).toBe('1')
   // Programs that the node starts don't inherit the limit.
   expect(env.NODE_OPTIONS).toBe(preload)
   expect(node.log).not.toMatch(/warning/i)
