@@ -44,6 +44,7 @@ export type SectionName = Exclude<
   | 'webDir'
   | 'offline'
   | 'repair'
+  | 'acceptsLoss'
   | 'reportsDamage'
   | 'commandForm'
 >

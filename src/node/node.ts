@@ -173,7 +173,7 @@ async function startParts(
   setMemoryBudget(settings.node.memoryBytes)
   const dir = await DataDir.open(settings.dataDir, {
     create: !settings.offline,
-    acceptsLoss: settings.repair,
+    acceptsLoss: settings.acceptsLoss === true,
   })
   setDataDiskSize(await diskBytesOf(dir.paths.root))
   const undo: (() => Promise<unknown>)[] = [() => dir.close()]
@@ -205,7 +205,7 @@ async function startParts(
     const workers = new WorkerRegistry()
     const log = await createLog({ level, format, bindings, workers })
     const keysWarning = await historyKeysFile(dir.paths.historyKeys).readSync().repair()
-    for (const warning of [dir.warning, identity.warning, keysWarning])
+    for (const warning of [dir.warning, dir.pool?.warning, identity.warning, keysWarning])
       if (warning !== undefined) log.warn(warning)
     if (dir.exposure !== undefined) log.warn({ hint: dir.exposure.hint }, dir.exposure.message)
     if (dir.pool !== undefined) undo.push(watchPool(dir.pool, log, askToStop))

@@ -22,6 +22,8 @@ export interface NodeSettings {
   offline: boolean
   /** Rebuilds damaged volumes of chunks, their index and `meta/` at the start. Set by `verify --repair`. */
   repair: boolean
+  /** Accepts that the files on the missing disks of a pool are gone for good. Set by `verify --repair --force`. */
+  acceptsLoss?: boolean
   /** True when the command itself reports damaged chunks, so the log doesn't. Set by `verify`. */
   reportsDamage?: boolean
   /** How the user has called the program. The web app shows commands in this form. Set by `start`. */

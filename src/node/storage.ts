@@ -18,6 +18,7 @@ export function storageOf(environment: Environment, { isOnline }: { isOnline: bo
       capacityBytes: settings.store.capacityBytes,
       reserveBytes: settings.store.reserveBytes < 0 ? undefined : settings.store.reserveBytes,
       repair: settings.repair,
+      acceptsLoss: settings.acceptsLoss,
     },
   )
   const store = disks.chunks

@@ -103,7 +103,7 @@ describe.skipIf(!canMountWith('mergerfs'))('mergerfs', () => {
 })
 
 describe.skipIf(!canMountPool())('a pool that loses a disk', () => {
-  const MISSING_DISK = /a disk of its pool[\s\S]*mount all disks[\s\S]*verify --repair/
+  const MISSING_DISK = /a disk of its pool[\s\S]*mount all disks[\s\S]*verify --repair --force/
 
   /** Starts a node whose data directory has its files on both disks. */
   async function nodeOnPool(extra = WITH_MMAP) {
@@ -146,7 +146,7 @@ describe.skipIf(!canMountPool())('a pool that loses a disk', () => {
     expect(await read(node)).toBe(TEXT)
   })
 
-  test('verify --repair accepts the loss, and the disk is refused if it returns after all', async () => {
+  test('only --force accepts the loss, and the disk is refused if it returns after all', async () => {
     const { node, disk, kept, lost } = await nodeOnPool()
     await node.stop()
     // Only a file that leaves no trace in a database is lost.
@@ -158,9 +158,12 @@ describe.skipIf(!canMountPool())('a pool that loses a disk', () => {
     await expect(node.start()).rejects.toThrow(MISSING_DISK)
     // Otherwise the pool would write to the empty mount point.
     execFileSync('mount', ['-t', 'tmpfs', '-o', 'ro', 'dps', disk.path])
-    await node.ok(['verify', '--repair'])
+    await expect(node.ok(['verify', '--repair'])).rejects.toThrow(MISSING_DISK)
+    const { stderr } = await node.ok(['verify', '--repair', '--force'])
+    expect(stderr).toContain(`accepted the loss of a part of ${node.dataDir} (`)
     await node.start()
     expect(await read(node)).toBe(TEXT)
+    await expect(node.ok(['verify', '--repair', '--force'])).rejects.toThrow('on a stopped node')
     await node.stop()
     disk.mount()
     await expect(node.start()).rejects.toThrow('mixes two different versions')

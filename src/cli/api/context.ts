@@ -255,9 +255,14 @@ export class CommandContext {
   /**
    * Connects to the running node. If there is none, starts a node inside this process that works only on the
    * data directory. With `repair`, volumes of chunks that are too damaged to be opened are rebuilt first. With
-   * `reportsDamage`, the command reports damaged chunks itself, so the log doesn't.
+   * `reportsDamage`, the command reports damaged chunks itself, so the log doesn't. With `acceptsLoss`, folders are
+   * opened even if a disk of their pool is missing.
    */
-  async node({ repair = false, reportsDamage = false } = {}): Promise<Connection> {
+  async node({
+    repair = false,
+    reportsDamage = false,
+    acceptsLoss = false,
+  } = {}): Promise<Connection> {
     if (this.#connection !== undefined) return this.#connection
     if (this.remote !== undefined) return await this.#connectTo(this.remote)
     if (this.isDevice) return await this.#connectAsDevice()
@@ -272,7 +277,7 @@ export class CommandContext {
       settings.log = { ...settings.log, level: 'warn' }
     }
     const start = async () => {
-      const node = await createNode({ ...settings, repair })
+      const node = await createNode({ ...settings, repair, acceptsLoss })
       this.#closers.push(() => node.stop())
       await node.start()
       return node
@@ -283,7 +288,7 @@ export class CommandContext {
         return undefined
       throw error
     })
-    if (node === undefined) return await this.node({ repair, reportsDamage })
+    if (node === undefined) return await this.node({ repair, reportsDamage, acceptsLoss })
     return await this.#connect(node.api, true)
   }
 

@@ -298,12 +298,17 @@ function noteLeased(context: CommandContext, leased: readonly LeasedSpace[]): vo
 /** The exit code is 3 if damaged chunks remain or files can't be read. Repaired chunks are listed, but are no failure. */
 export const verify: CliCommand = async (context, [given], options) => {
   const cid = given === undefined ? '' : await canonicalCid(String(given))
+  const repair = options.repair === true
+  const acceptsLoss = options.force === true
+  if (acceptsLoss && (!repair || options.quick === true))
+    throw usageError('--force needs --repair, and does not work with --quick')
   if (options.quick === true) {
     if (given !== undefined) throw usageError('--quick checks the whole cluster, not a single CID')
     return (await import('./check-copies.js')).checkCopies(context)
   }
-  const repair = options.repair === true
-  const { client, offline } = await context.node({ repair, reportsDamage: true })
+  const { client, offline } = await context.node({ repair, reportsDamage: true, acceptsLoss })
+  if (acceptsLoss && !offline)
+    throw usageError('--force works only on a stopped node', 'on its machine, run: dps-node stop')
   const request = { cid, repair, progressHz: context.progressHz }
   const events = client.content.verify(request, { signal: context.signal })
   const remaining = await reportVerify(context, events)

@@ -201,6 +201,7 @@ export function addContentCommands({ program, act, leaf, group }: Build): void {
         '--repair',
         'fetch damaged chunks from other peers; rebuild damaged volumes without their unreadable blocks',
       )
+      .option('--force', 'with --repair: give up the files on the missing disks of a pool')
       .option(
         '--quick',
         'ask all nodes of the cluster whether they have their files, without reading them, and repair what is missing',

@@ -48,7 +48,7 @@ export interface PoolGuardInit {
   kind: FolderKind
   /** The data directory, for the hint. */
   dataDir: string
-  /** Accepts that the missing files are gone for good. */
+  /** Accepts that the files that are missing now are gone for good. It doesn't cover later losses. */
   acceptsLoss: boolean
 }
 
@@ -58,7 +58,7 @@ export class PoolGuard {
   readonly #checks = new SerialQueue()
   #record: PoolRecord | undefined
   #accepted: string[] = []
-  #startsGeneration = false
+  #warning: string | undefined
   #release: (() => void) | undefined
 
   private constructor(init: PoolGuardInit, record: PoolRecord | undefined) {
@@ -91,8 +91,14 @@ export class PoolGuard {
     const missing = await this.#findMissing(layout, isSuspect)
     const unexpected = this.#unaccepted(missing)
     if (unexpected.length > 0 && !acceptsLoss) throw this.#missingPartError(unexpected)
-    this.#startsGeneration = unexpected.length > 0
+    if (unexpected.length > 0)
+      this.#warning = `accepted the loss of a part of ${folder} (${unexpected[0]} is gone)`
     this.#accepted = missing
+  }
+
+  /** A warning for the log if {@link inspect} has accepted a new loss. */
+  get warning(): string | undefined {
+    return this.#warning
   }
 
   /** Records the layout, and guards the databases until {@link stop}. Only the process that has locked the data directory may call it. */
@@ -100,7 +106,7 @@ export class PoolGuard {
     const { folder } = this.#init
     const removeRecord = () => rm(this.#path, { recursive: true, force: true })
     if (await isLocal(folder)) return await removeRecord().catch(() => {})
-    if (this.#startsGeneration) {
+    if (this.#warning !== undefined) {
       await removeRecord()
       this.#record = undefined
     }
@@ -196,7 +202,7 @@ export class PoolGuard {
       'UNAVAILABLE',
       `a part of ${folder} is missing, probably with a disk of its pool (${evidence}). It is not used or repaired in this state`,
       {
-        hint: `mount all disks of the pool again. Only if those files are gone for good, stop the node, and accept the loss: dps-node verify --repair --data-dir ${shellWord(dataDir)}`,
+        hint: `mount all disks of the pool again. Only if those files are gone for good, stop the node, and accept the loss: dps-node verify --repair --force --data-dir ${shellWord(dataDir)}`,
       },
     )
   }

@@ -68,6 +68,8 @@ export interface DisksInit {
   /** Undefined: by the size of each disk. */
   reserveBytes: number | undefined
   repair: boolean
+  /** `start` opens the disks even if disks of their pools are missing. Later attempts to open them don't. */
+  acceptsLoss?: boolean | undefined
   layout?: Partial<VolumeSizes> | undefined
   /** Bytes that go to one disk before another is chosen. @default 64 MiB */
   runBytes?: number
@@ -175,7 +177,7 @@ export class Disks implements Part {
     if (warning !== undefined) this.#components.log.warn(warning)
     this.#disks = this.#list.disks.map((listed) => this.#diskOf(listed))
     this.chunks.hasSeveral = this.#disks.length > 1
-    for (const disk of this.#disks) await this.#open(disk)
+    for (const disk of this.#disks) await this.#open(disk, this.#init.acceptsLoss)
     if (this.#disks.some(({ opened }) => opened !== undefined)) return
     throw this.#disks[0]?.problem ?? new DpsError('DATA_LOSS', 'the list of disks is empty')
   }
@@ -618,14 +620,14 @@ export class Disks implements Part {
     await this.#list.save()
   }
 
-  async #open(disk: Disk): Promise<void> {
+  async #open(disk: Disk, acceptsLoss = false): Promise<void> {
     const { listed } = disk
     const { log, onDamage } = this.#components
     const { reserveBytes, repair, capacityBytes, layout, peerId } = this.#init
     const path = this.#list.pathOf(listed)
     let pool: PoolGuard | undefined
     try {
-      pool = await this.#inspectPool(path)
+      pool = await this.#inspectPool(path, acceptsLoss)
       if (!isOwn(listed) && (await readMarker(path))?.id !== listed.id) {
         const marker = await markerFileOf(path)
           .read()
@@ -651,6 +653,7 @@ export class Disks implements Part {
         },
       )
       await pool?.start()
+      if (pool?.warning !== undefined) log.warn(pool.warning)
       await store.start()
       const { id = '' } = (await readMarker(path)) ?? {}
       // From now on, a disk with another id was emptied or replaced.
@@ -675,14 +678,14 @@ export class Disks implements Part {
   }
 
   /** @throws NOT_FOUND if a disk of the pool below the folder is missing, so that it counts as not mounted */
-  async #inspectPool(folder: string): Promise<PoolGuard | undefined> {
-    const { paths, repair } = this.#init
+  async #inspectPool(folder: string, acceptsLoss: boolean): Promise<PoolGuard | undefined> {
+    const { paths } = this.#init
     try {
       return await PoolGuard.inspect({
         folder,
         kind: DISK,
         dataDir: paths.root,
-        acceptsLoss: repair,
+        acceptsLoss,
       })
     } catch (cause) {
       const { code, message, hint } = toDpsError(cause)
