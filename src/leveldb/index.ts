@@ -9,6 +9,7 @@
  * const db = await openLevel(() => reopeningLevel(path, encodings), path)
  */
 export * from './database.js'
+export { DELETED, deleteLevel, sweepDeletedLevels } from './deletion.js'
 export { destroyLevel, durableLevel } from './durable-level.js'
 export { copyReadable, fileReader, readWholeFile } from './file-reader.js'
 export { guardDatabases } from './guards.js'

@@ -23,10 +23,9 @@ import {
   numberOf,
   TABLE_NAME,
 } from './manifest.js'
-import { type LevelFiles, scanLevel } from './scan.js'
+import { type LevelFiles, LOST_FOLDER, lostFiles, scanLevel } from './scan.js'
 import { blocksOfTable, isWholeTable, type TableBlock } from './table.js'
 
-const LOST_FOLDER = 'lost'
 const LAST_LEVEL = 6
 /** Files that are missing now may return, for example with a disk of a pool. New files skip the numbers that they may have. */
 const SKIPPED_FILE_NUMBERS = 1_000_000
@@ -78,13 +77,6 @@ export async function retryLostFiles(path: string): Promise<boolean> {
 /** Deletes the corrupt files that repairs have kept. */
 export async function deleteLostFiles(path: string): Promise<void> {
   for (const name of await lostFiles(path)) await rm(join(path, LOST_FOLDER, name))
-}
-
-function lostFiles(path: string): Promise<string[]> {
-  return readdir(join(path, LOST_FOLDER)).catch((error: NodeJS.ErrnoException) => {
-    if (error.code !== 'ENOENT') throw error
-    return []
-  })
 }
 
 /**

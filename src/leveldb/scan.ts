@@ -26,6 +26,9 @@ import {
 } from './manifest.js'
 import { isWholeTable } from './table.js'
 
+/** The folder in which a repair keeps the corrupt files. */
+export const LOST_FOLDER = 'lost'
+
 /** A place in a log up to which all records were synced. */
 export interface LogOffset {
   number: number
@@ -79,8 +82,7 @@ async function scan(
   const [tables, logs] = [TABLE_NAME, LOG_NAME].map((kind) =>
     names.filter((name) => kind.test(name)).sort(),
   ) as [string[], string[]]
-  const isNew = !names.includes('CURRENT') && tables.length + logs.length === 0
-  if (isNew) return { manifest, names, missing: [], faults: [] }
+  if (isNew(names)) return { manifest, names, missing: [], faults: [] }
   const missing = missingFrom(names, manifest)
   const faults = manifest.fault === undefined ? [] : [manifest.fault]
   faults.push(...missing.map((name) => `its file ${name} is missing`))
@@ -100,6 +102,19 @@ async function scan(
   return { manifest, names, missing, faults }
 }
 
+/** Whether a folder with these files has no database yet. A crash during its creation can leave LOCK, LOG and MANIFEST. */
+function isNew(names: string[]): boolean {
+  return !names.some((name) => name === 'CURRENT' || TABLE_NAME.test(name) || LOG_NAME.test(name))
+}
+
+/** Returns the names of the corrupt files that repairs have kept. */
+export function lostFiles(path: string): Promise<string[]> {
+  return readdir(join(path, LOST_FOLDER)).catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== 'ENOENT') throw error
+    return []
+  })
+}
+
 /** Returns the tables and the log that MANIFEST names, but that are not among `names`. */
 function missingFrom(names: string[], manifest: LevelManifest): string[] {
   const files = names.filter((name) => TABLE_NAME.test(name) || LOG_NAME.test(name))
@@ -112,13 +127,15 @@ function missingFrom(names: string[], manifest: LevelManifest): string[] {
 }
 
 /**
- * Returns the names of the files that a database is missing, and none for an empty folder. Unlike {@link scanLevel}, it
+ * Returns the names of the files that a database is missing, and none if it is new. Unlike {@link scanLevel}, it
  * reads only CURRENT and MANIFEST, and ignores corruption. The database may be open.
  */
 export async function missingLevelFiles(path: string): Promise<string[]> {
   for (let manifest = await readManifest(path); ; ) {
     const names = await readdir(path).catch(() => [] as string[])
-    if (names.length === 0) return []
+    if (isNew(names)) return []
+    // A repair moves files there before it switches to the MANIFEST that no longer names them.
+    if (names.includes(LOST_FOLDER)) names.push(...(await lostFiles(path)))
     const roots = ['CURRENT', manifest.name].filter((name) => name !== '' && !names.includes(name))
     const missing = [...roots, ...(manifest.fault ? [] : missingFrom(names, manifest))]
     if (missing.length === 0) return missing

@@ -3,12 +3,14 @@ import { mkdir, readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { DpsError, memoryFor, renamePath } from '../../base/index.js'
 import {
+  deleteLevel,
   levelBytes,
   levelError,
   type OpenChecked,
   openFullyChecked,
   type ScrubbedDb,
   type ScrubOptions,
+  sweepDeletedLevels,
 } from '../../leveldb/index.js'
 import { type LevelSnapshot, readPage } from './level-cursor.js'
 import type {
@@ -61,6 +63,8 @@ export class LevelStateStore implements StateStore {
   async open(generation: number, { onDamage }: GenerationOptions = {}): Promise<StateGeneration> {
     const path = this.pathOf(generation)
     await mkdir(path, { recursive: true })
+    // Leftovers only take space, so they must not prevent a start.
+    await sweepDeletedLevels(this.#directory).catch(() => {})
     const fail = (error: DpsError) => opened.fail(error)
     // Nothing else would show that a merge has dropped rows.
     const db = await this.#openChecked(path, levelInit(), fail, { checksMerges: true })
@@ -69,7 +73,7 @@ export class LevelStateStore implements StateStore {
   }
 
   async remove(generation: number): Promise<void> {
-    await rm(this.pathOf(generation), { recursive: true, force: true })
+    await deleteLevel(this.pathOf(generation))
   }
 
   async setAside(generation: number): Promise<void> {

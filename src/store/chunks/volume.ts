@@ -6,6 +6,7 @@ import { DpsError, toDpsError } from '../../base/index.js'
 import {
   type ChangedRange,
   corruptDatabase,
+  DELETED,
   fileBytes,
   hasReturnedTables,
   isUnreadable,
@@ -27,8 +28,6 @@ import { TableReader } from './table-reader.js'
 import { VerifiedTables } from './verified-tables.js'
 
 const NAME_DIGITS = 16
-/** A volume gets this ending before its files are deleted, so that a crash leaves no damaged one. */
-const DELETED = '.deleted'
 
 interface Opened {
   db: LevelDb
@@ -70,13 +69,6 @@ export class Volume {
   static async list(folder: string): Promise<number[]> {
     const names = (await readdir(folder)).filter((name) => /^\d{16}$/.test(name))
     return names.map(Number).sort((a, b) => a - b)
-  }
-
-  /** Ends deletions that were interrupted. */
-  static async sweep(folder: string): Promise<void> {
-    for (const name of await readdir(folder)) {
-      if (name.endsWith(DELETED)) await rm(join(folder, name), { recursive: true, force: true })
-    }
   }
 
   get isOpen(): boolean {

@@ -13,6 +13,7 @@ import {
   type LevelDb,
   OpenTables,
   retryLostFiles,
+  sweepDeletedLevels,
   wholePage,
 } from '../../leveldb/index.js'
 import type { Locate } from './carving.js'
@@ -126,7 +127,7 @@ export class Volumes {
    */
   async open({ notes, clearing }: VolumesStart = {}): Promise<Uint8Array | undefined> {
     await mkdir(this.#path, { recursive: true })
-    await Volume.sweep(this.#path)
+    await sweepDeletedLevels(this.#path)
     const present = new Set(await Volume.list(this.#path))
     const sizes = new Map(notes?.sizes)
     const firsts = [...new Set([...present, ...sizes.keys()])].sort((a, b) => a - b)
