@@ -63,10 +63,11 @@ import { type Storage, storageOf } from './storage.js'
 export class DpsNode {
   /** A random UUID that tells this run of the node from earlier and later ones. */
   readonly instanceId = randomUUID()
-  /** Resolves when a client has asked the node to stop, or when the node was stopped. */
+  /** Resolves when a client has asked the node to stop, when it has a {@link failure}, or when the node was stopped. */
   readonly stopped: Promise<void>
   readonly #settings: NodeSettings
-  #askToStop!: () => void
+  #askToStop!: (failure?: DpsError) => void
+  #failure: DpsError | undefined
   #starting: Promise<Running> | undefined
   #running: Running | undefined
   #stopping: Promise<void> | undefined
@@ -74,8 +75,16 @@ export class DpsNode {
   constructor(settings: NodeSettings) {
     this.#settings = settings
     this.stopped = new Promise((resolve) => {
-      this.#askToStop = resolve
+      this.#askToStop = (failure) => {
+        this.#failure ??= failure
+        resolve()
+      }
     })
+  }
+
+  /** The error because of which the node must be stopped, such as a missing disk in the pool below its data directory. */
+  get failure(): DpsError | undefined {
+    return this.#failure
   }
 
   /** The libp2p peer id in base58btc, like `12D3KooW…`. It stays the same as long as the identity key does. */
@@ -168,7 +177,7 @@ interface Running {
 async function startParts(
   settings: NodeSettings,
   instanceId: string,
-  askToStop: () => void,
+  askToStop: (failure?: DpsError) => void,
 ): Promise<Running> {
   setMemoryBudget(settings.node.memoryBytes)
   const dir = await DataDir.open(settings.dataDir, {

@@ -1,4 +1,4 @@
-import { PacedWorker, systemTime } from '../base/index.js'
+import { type DpsError, PacedWorker, systemTime } from '../base/index.js'
 import type { Log } from '../observability/index.js'
 import type { DataDir } from '../store/index.js'
 
@@ -13,13 +13,13 @@ const CHECK_MS = 2_000
 export function watchPool(
   pool: NonNullable<DataDir['pool']>,
   log: Log,
-  askToStop: () => void,
+  askToStop: (failure: DpsError) => void,
 ): () => Promise<void> {
   const check = async () => {
     const problem = await pool.problem()
     if (problem !== undefined) {
       log.error({ hint: problem.hint }, `the node stops: ${problem.message}`)
-      askToStop()
+      askToStop(problem)
     }
     return CHECK_MS
   }

@@ -137,8 +137,9 @@ describe.skipIf(!canMountPool())('a pool that loses a disk', () => {
   test('a running node stops, and starts without the disk once that is drained', async () => {
     const { node, disk, kept, lost } = await nodeOnPool()
     disk.unmount()
-    await eventually('the stop', () => node.log.includes('the node stops: a part of'))
-    await node.stop()
+    await eventually('the stop', () => !node.running)
+    expect(node.log).toContain('the node stops: a part of')
+    expect(await node.kill()).toBeGreaterThan(0)
     disk.mount()
     drain(lost, kept)
     disk.unmount()

@@ -62,7 +62,7 @@ export async function serveDisk({ signal, io }: CommandContext): Promise<number>
     await send({ ready: { peerId: node.peerId, addrs: node.addrs(), api: node.api, drives } })
     const signalled = signal.aborted ? Promise.resolve() : once(signal, 'abort')
     await Promise.race([hostEnded, node.stopped, signalled.then(() => delay(HOST_STOP_MS))])
-    return 0
+    return node.failure === undefined ? 0 : await fail(node.failure)
   } catch (error) {
     return await fail(error)
   } finally {

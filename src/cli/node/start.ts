@@ -96,6 +96,8 @@ export const start: CliCommand = async (context, _, options) => {
       throw new StopError(error)
     })
   }
+  // A service manager restarts only a node that has failed.
+  if (node.failure !== undefined) throw node.failure
   return code
 }
 
