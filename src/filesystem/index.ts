@@ -6,5 +6,5 @@
  */
 export { type DiskLayout, hasLostPart } from './layout.js'
 export { allMountPoints } from './mount-points.js'
-export { branchPathsOf, mayHaveParts, readLayout } from './read-layout.js'
+export { branchPathsOf, mayHaveParts, readLayout, readLayoutSync } from './read-layout.js'
 export { xattr } from './xattr.js'

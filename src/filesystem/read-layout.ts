@@ -1,5 +1,6 @@
 /** Asks the system which storage a folder is on. */
-import { realpathSync, statfsSync } from 'node:fs'
+import { type BigIntStatsFs, realpathSync, statfsSync } from 'node:fs'
+import { statfs } from 'node:fs/promises'
 import { dirname, relative, resolve } from 'node:path'
 import { isWithin } from '../base/index.js'
 import type { DiskLayout } from './layout.js'
@@ -22,35 +23,59 @@ const COMPOSITE_TYPES = [FUSE, NFS, CIFS, SMB2, V9FS, AUFS]
 /** Their sizes follow snapshots, other datasets or a setting, and their files never vanish with a disk. */
 const ELASTIC_TYPES = [ZFS, BTRFS, TMPFS]
 
+/** See "file / directory xattrs" in mergerfs(1). */
+const BRANCH_PATHS = 'user.mergerfs.allpaths'
+
 /** Returns an empty layout if `statfs` fails, so that a failing disk counts as a changed one. */
-export function readLayout(folder: string): DiskLayout {
+export async function readLayout(folder: string): Promise<DiskLayout> {
   try {
-    const stats = statfsSync(folder, { bigint: true })
-    const blocks = Number(stats.blocks)
-    // macOS numbers its types in the order in which their drivers were loaded.
-    if (process.platform !== 'linux') return { type: 0, blocks, branches: [] }
-    // A 32-bit system extends the sign.
-    const type = Number(BigInt.asUintN(32, stats.type))
-    return {
-      type,
-      blocks: ELASTIC_TYPES.includes(type) ? 0 : blocks,
-      branches: withMounts(
-        type === FUSE ? branchPathsOf(folder) : type === OVERLAY ? layersOf(folder) : [],
-      ),
-    }
+    const stats = await statfs(folder, { bigint: true })
+    return layoutOf(folder, stats, typeOf(stats) === FUSE ? await branchPathsOf(folder) : [])
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === undefined) throw error
-    return { type: 0, blocks: 0, branches: [] }
+    return layoutAfter(error)
   }
 }
 
-/**
- * Lists the folder's paths in the branches of a mergerfs pool that have it; see "file / directory xattrs" in mergerfs(1).
- * Empty on other file systems. Not for Windows.
- */
-export function branchPathsOf(folder: string): string[] {
+/** The same as {@link readLayout}, but blocks the thread while the file system stalls. */
+export function readLayoutSync(folder: string): DiskLayout {
+  try {
+    const stats = statfsSync(folder, { bigint: true })
+    return layoutOf(folder, stats, typeOf(stats) === FUSE ? branchPathsOfSync(folder) : [])
+  } catch (error) {
+    return layoutAfter(error)
+  }
+}
+
+function layoutOf(folder: string, stats: BigIntStatsFs, branchPaths: string[]): DiskLayout {
+  const type = typeOf(stats)
+  return {
+    type,
+    blocks: ELASTIC_TYPES.includes(type) ? 0 : Number(stats.blocks),
+    branches: withMounts(type === OVERLAY ? layersOf(folder) : branchPaths),
+  }
+}
+
+function layoutAfter(error: unknown): DiskLayout {
+  if ((error as NodeJS.ErrnoException).code === undefined) throw error
+  return { type: 0, blocks: 0, branches: [] }
+}
+
+function typeOf({ type }: BigIntStatsFs): number {
+  // macOS numbers its types in the order in which their drivers were loaded. A 32-bit system extends the sign.
+  return process.platform === 'linux' ? Number(BigInt.asUintN(32, type)) : 0
+}
+
+/** Lists the folder's paths in the branches of a mergerfs pool that have it. Empty on other file systems. Not for Windows. */
+export async function branchPathsOf(folder: string): Promise<string[]> {
   // The library follows no symlink, and the folder may be one.
-  const paths = xattr().getAttributeSync(`${folder}/.`, 'user.mergerfs.allpaths')
+  return splitPaths(await xattr().getAttribute(`${folder}/.`, BRANCH_PATHS))
+}
+
+function branchPathsOfSync(folder: string): string[] {
+  return splitPaths(xattr().getAttributeSync(`${folder}/.`, BRANCH_PATHS))
+}
+
+function splitPaths(paths: Buffer | null): string[] {
   return paths === null ? [] : String(paths).split('\0')
 }
 

@@ -12,7 +12,7 @@
  * docs/internals/corner-cases.md#pools-below-data-directories-and-disks.
  */
 import { randomUUID } from 'node:crypto'
-import { mkdir, readFile, rm, statfs } from 'node:fs/promises'
+import { mkdir, readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { DpsError, SerialQueue, shellWord, syncFolder, writeFileDurably } from '../../base/index.js'
 import {
@@ -84,13 +84,13 @@ export class PoolGuard {
 
   async #inspect(): Promise<void> {
     const { folder, acceptsLoss } = this.#init
-    const layout = await layoutOf(folder)
+    const layout = await readLayout(folder)
     const isPool = POOL_TYPE.test(await mountTypeOf(folder)) || layout.branches.length > 0
     // A missing record may be on the missing disk.
     const isSuspect = isPool || this.#record === undefined
     const missing = await this.#findMissing(layout, isSuspect)
     const unexpected = this.#unaccepted(missing)
-    if (unexpected.length > 0 && !acceptsLoss) throw this.#missingPartError(unexpected)
+    if (unexpected.length > 0 && !acceptsLoss) throw this.#missingPartError(unexpected, layout)
     if (unexpected.length > 0)
       this.#warning = `accepted the loss of a part of ${folder} (${unexpected[0]} is gone)`
     this.#accepted = missing
@@ -110,7 +110,7 @@ export class PoolGuard {
       await removeRecord()
       this.#record = undefined
     }
-    await this.#save(await layoutOf(folder))
+    await this.#save(await readLayout(folder))
     this.#release = guardDatabases(folder, async () => {
       const problem = await this.problem()
       if (problem !== undefined) throw problem
@@ -125,9 +125,9 @@ export class PoolGuard {
   problem(): Promise<DpsError | undefined> {
     const check = async () => {
       if (this.#release === undefined) return
-      const layout = await layoutOf(this.#init.folder)
+      const layout = await readLayout(this.#init.folder)
       const missing = this.#unaccepted(await this.#findMissing(layout, false))
-      if (missing.length > 0) throw this.#missingPartError(missing)
+      if (missing.length > 0) throw this.#missingPartError(missing, layout)
       await this.#save(layout)
     }
     return this.#checks.run(check).then(
@@ -176,7 +176,7 @@ export class PoolGuard {
       !hasLostPart(layout, before.layout) &&
       String([before.entries, before.accepted]) === String([entries, this.#accepted])
     if (isCurrent) return
-    const branches = branchPathsOf(folder).map((branch) => join(branch, POOL_FOLDER))
+    const branches = (await branchPathsOf(folder)).map((branch) => join(branch, POOL_FOLDER))
     const [witness] = await witnessesIn(this.#path)
     const generation = witness === undefined ? randomUUID() : generationOf(witness)
     // A container sees the pool, but not its branches.
@@ -192,11 +192,10 @@ export class PoolGuard {
     this.#record = record
   }
 
-  #missingPartError(missing: string[]): DpsError {
+  #missingPartError(missing: string[], layout: DiskLayout): DpsError {
     const { folder, dataDir } = this.#init
     const branches = this.#record?.layout.branches ?? []
-    const now = readLayout(folder).branches
-    const gone = branches.filter((branch) => !now.includes(branch))
+    const gone = branches.filter((branch) => !layout.branches.includes(branch))
     const evidence = gone.length > 0 ? `it was also in ${gone.join(', ')}` : `${missing[0]} is gone`
     return new DpsError(
       'UNAVAILABLE',
@@ -210,17 +209,11 @@ export class PoolGuard {
 
 async function isLocal(folder: string): Promise<boolean> {
   // `fuseblk` is FUSE on a single disk, such as exFAT or NTFS.
-  return !mayHaveParts(await layoutOf(folder)) || (await mountTypeOf(folder)) === 'fuseblk'
+  return !mayHaveParts(await readLayout(folder)) || (await mountTypeOf(folder)) === 'fuseblk'
 }
 
 async function mountTypeOf(folder: string): Promise<string> {
   return (await mountOf(folder).catch(() => undefined))?.type ?? ''
-}
-
-/** `readLayout` blocks the main thread, so a file system that hangs must have answered first. */
-async function layoutOf(folder: string): Promise<DiskLayout> {
-  await statfs(folder).catch(() => {})
-  return readLayout(folder)
 }
 
 /** Returns undefined if the record is missing or corrupt. */

@@ -10,7 +10,7 @@ import {
   WriteWatch,
 } from '../../base/index.js'
 import { fileNameProblem, localPath, nameOfBytes } from '../../content/index.js'
-import { allMountPoints, readLayout } from '../../filesystem/index.js'
+import { allMountPoints, readLayoutSync } from '../../filesystem/index.js'
 import { openFiles } from '../../localfs/index.js'
 import {
   changedMeanwhile,
@@ -274,7 +274,7 @@ export class FolderDisk implements SyncDisk {
   }
 
   layout(): DiskLayout {
-    return readLayout(this.#root)
+    return readLayoutSync(this.#root)
   }
 
   openFiles(): (path: string) => boolean {
