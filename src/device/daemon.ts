@@ -69,7 +69,7 @@ export class DeviceDaemon {
       await link.close().finally(() => dir?.close())
     }
     try {
-      dir = await DataDir.open(dataDir, { create: false })
+      dir = await DataDir.open(dataDir, { create: false, isDevice: true })
       const warnings = [
         dir.warning,
         dir.exposure?.message,

@@ -17,7 +17,7 @@ import { makeRoom } from './disk-space.js'
 import { exposureByOwner, PROBE_FOLDER, probeFileSystem } from './file-system-probe.js'
 import { LockFile } from './lock-file.js'
 import { DATA_DIRECTORY } from './missing-files.js'
-import { POOL_FOLDER, PoolGuard } from './pool-guard.js'
+import { POOL_FOLDER, PoolGuard, type PoolGuardInit } from './pool-guard.js'
 import { makePrivate } from './private-folder.js'
 
 const EXIT_NO_DATA_DIR = 10
@@ -110,11 +110,11 @@ export class DataDir {
    */
   static async open(
     path: string,
-    { create, acceptsLoss = false }: { create: boolean; acceptsLoss?: boolean },
+    { create, ...poolOptions }: { create: boolean } & PoolOptions,
   ): Promise<DataDir> {
     const paths = DataDir.pathsOf(path)
     await DataDir.checkFormat(path)
-    let pool = await inspectPool(paths, acceptsLoss)
+    let pool = await inspectPool(paths, poolOptions)
     if (!(await DataDir.exists(path))) {
       if (!create) {
         throw new DpsError('FAILED_PRECONDITION', `no data directory at ${paths.root}`, {
@@ -134,7 +134,7 @@ export class DataDir {
       }
       await refuseForeignFolder(paths.root)
       await makeRoot(paths.root)
-      pool ??= await inspectPool(paths, acceptsLoss)
+      pool ??= await inspectPool(paths, poolOptions)
     }
     const lock = await takeLock(paths)
     try {
@@ -170,7 +170,7 @@ export class DataDir {
 
   /** Checks without changing anything that no disk of the directory's pool is missing. @throws as `PoolGuard.inspect` */
   static async checkPool(path: string): Promise<void> {
-    await inspectPool(DataDir.pathsOf(path), false)
+    await inspectPool(DataDir.pathsOf(path), {})
   }
 
   /** From now on, programs of a lower feature level refuse the directory. The level never falls. */
@@ -247,8 +247,10 @@ export class DataDir {
  */
 const EXPECTED = /^(config\.toml|identity\.key|lock|sync|version\.json|lost\+found)(\.|$)/
 
-function inspectPool({ root }: DataDirPaths, acceptsLoss: boolean): Promise<PoolGuard | undefined> {
-  return PoolGuard.inspect({ folder: root, kind: DATA_DIRECTORY, dataDir: root, acceptsLoss })
+type PoolOptions = Pick<PoolGuardInit, 'acceptsLoss' | 'isDevice'>
+
+function inspectPool({ root }: DataDirPaths, options: PoolOptions): Promise<PoolGuard | undefined> {
+  return PoolGuard.inspect({ folder: root, kind: DATA_DIRECTORY, dataDir: root, ...options })
 }
 
 /** A disk that isn't mounted keeps its files. */

@@ -48,8 +48,10 @@ export interface PoolGuardInit {
   kind: FolderKind
   /** The data directory, for the hint. */
   dataDir: string
+  /** A device has no `verify --repair`, so it gets another hint. */
+  isDevice?: boolean
   /** Accepts that the files that are missing now are gone for good. It doesn't cover later losses. */
-  acceptsLoss: boolean
+  acceptsLoss?: boolean
 }
 
 export class PoolGuard {
@@ -193,15 +195,18 @@ export class PoolGuard {
   }
 
   #missingPartError(missing: string[], layout: DiskLayout): DpsError {
-    const { folder, dataDir } = this.#init
+    const { folder, dataDir, isDevice } = this.#init
     const branches = this.#record?.layout.branches ?? []
     const gone = branches.filter((branch) => !layout.branches.includes(branch))
     const evidence = gone.length > 0 ? `it was also in ${gone.join(', ')}` : `${missing[0]} is gone`
+    const remedy = isDevice
+      ? `delete the folder ${this.#path}`
+      : `stop the node, and accept the loss: dps-node verify --repair --force --data-dir ${shellWord(dataDir)}`
     return new DpsError(
       'UNAVAILABLE',
       `a part of ${folder} is missing, probably with a disk of its pool (${evidence}). It is not used or repaired in this state`,
       {
-        hint: `mount all disks of the pool again. Only if those files are gone for good, stop the node, and accept the loss: dps-node verify --repair --force --data-dir ${shellWord(dataDir)}`,
+        hint: `mount all disks of the pool again. Only if those files are gone for good, ${remedy}`,
       },
     )
   }
