@@ -2,7 +2,7 @@
 import type { DiskState, NodeState } from '../api/monitor'
 import { titleOf } from '../state/cluster'
 import { Bar } from '../ui/blocks'
-import { formatBytes, formatTimeInSentence } from '../ui/format'
+import { formatSpace, formatTimeInSentence } from '../ui/format'
 import { Icon } from '../ui/icons'
 
 const ICONS = { 'full-time': 'node', 'part-time': 'laptop', witness: 'vote' }
@@ -17,7 +17,7 @@ export function absenceOf({ state, stateSinceMs }: NodeState): string | undefine
 export function NodeCard({ node, isLeader }: { node: NodeState; isLeader: boolean }) {
   const { kind, state, usedBytes = 0, capacityBytes = 0, disks } = node
   const absence = absenceOf(node)
-  const space = `${formatBytes(usedBytes)} of ${formatBytes(capacityBytes)}`
+  const space = formatSpace(usedBytes, capacityBytes)
   return (
     <a className="panel node" href={`#system/nodes/${node.peerId}`} data-away={!!absence}>
       <header>
@@ -65,7 +65,7 @@ export function DiskBar({
   return (
     <Bar
       value={capacityBytes > 0 ? usedBytes / capacityBytes : 0}
-      label={`${title}: ${formatBytes(usedBytes)} of ${formatBytes(capacityBytes)}`}
+      label={`${title}: ${formatSpace(usedBytes, capacityBytes)}`}
       kind={isBusy ? 'live' : ''}
     />
   )

@@ -8,7 +8,7 @@ import { showToast } from '../state/toasts'
 import { useAnswer } from '../state/use-answer'
 import { ForAdmins } from '../ui/allowed'
 import { Command } from '../ui/command'
-import { formatBytes, formatDuration, plural } from '../ui/format'
+import { formatBytes, formatDuration, formatSpace, plural } from '../ui/format'
 import { Icon } from '../ui/icons'
 import { MessageBox } from '../ui/message-box'
 import { DrillNote } from './drill'
@@ -261,9 +261,7 @@ function Disks({ node }: { node: NodeState }) {
                 </th>
                 <td className="space">
                   <DiskBar disk={disk} title={`disk ${at + 1}`} />
-                  <span className="caption">
-                    {formatBytes(usedBytes)} of {formatBytes(capacityBytes)}
-                  </span>
+                  <span className="caption">{formatSpace(usedBytes, capacityBytes)}</span>
                 </td>
                 <td className={isBad ? 'num warn' : 'num'}>{DISK_STATES[state] ?? state}</td>
               </tr>

@@ -2,7 +2,7 @@
 import { isOlderVersion, newestVersion } from '../../../src/base/versions'
 import { titleOf } from '../state/cluster'
 import { Bar } from '../ui/blocks'
-import { formatBytes } from '../ui/format'
+import { formatSpace } from '../ui/format'
 import { absenceOf, NodeTags } from './node-card'
 import { NodePage } from './node-page'
 import type { PageProps } from './pages'
@@ -33,7 +33,7 @@ export function Nodes({ watched, subject }: PageProps) {
           <tbody>
             {nodes.map((node) => {
               const { usedBytes = 0, capacityBytes = 0 } = node
-              const space = `${formatBytes(usedBytes)} of ${formatBytes(capacityBytes)}`
+              const space = formatSpace(usedBytes, capacityBytes)
               return (
                 <tr key={node.peerId}>
                   <th scope="row">

@@ -17,6 +17,12 @@ export function formatBytes(bytes: number): string {
   return `${value.toFixed(decimals).replace(/\.0+$/, '')} ${UNITS[unit]}`
 }
 
+/** How full a disk or a node is. A capacity of 0 means that its size is unknown. */
+export function formatSpace(usedBytes: number, capacityBytes: number): string {
+  const used = formatBytes(usedBytes)
+  return capacityBytes > 0 ? `${used} of ${formatBytes(capacityBytes)}` : `${used}, size unknown`
+}
+
 const DAY_MS = 86_400_000
 
 const LANGUAGE = 'en-GB'
