@@ -48,7 +48,8 @@ function memberSettings(
   const [listen = '/ip4/127.0.0.1/tcp/0'] = network.listen.filter((addr) =>
     /\/tcp\/\d+$/.test(addr),
   )
-  const { save: _save, spawnDiskMember: _spawn, ...shared } = settings
+  // A member may be started again at any time, so it would accept later losses too.
+  const { save: _save, spawnDiskMember: _spawn, acceptsLoss: _loss, ...shared } = settings
   return {
     ...shared,
     dataDir: memberDirOf(path),
