@@ -1,15 +1,11 @@
 import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
-import { rm } from 'node:fs/promises'
+import fs from 'node:fs/promises'
+import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import { describe, expect, test, vi } from 'vitest'
 import { LevelStateStore } from '../../src/metadata/machine/index.js'
 import { DATA_DIRECTORY, missingFiles } from '../../src/store/disk/missing-files.js'
-import { tempDir } from '../support/temp.js'
-
-vi.mock('node:fs/promises', async (original) => {
-  const fs = await original<typeof import('node:fs/promises')>()
-  return { ...fs, rm: vi.fn(fs.rm) }
-})
+import { cleanUp, tempDir } from '../support/temp.js'
 
 /** Creates a data directory with one database, whose MANIFEST names a log. */
 async function dataDirectory() {
@@ -42,7 +38,13 @@ describe('the leftovers of a crash are not missing files', () => {
 
   test('a state that was being deleted, whose rest is deleted at the next start', async () => {
     const { store, path, missing } = await dataDirectory()
-    vi.mocked(rm).mockImplementationOnce(async (folder) => {
+    const rm = vi.spyOn(fs, 'rm')
+    syncBuiltinESMExports()
+    cleanUp(() => {
+      vi.restoreAllMocks()
+      syncBuiltinESMExports()
+    })
+    rm.mockImplementationOnce(async (folder) => {
       rmSync(join(String(folder), 'CURRENT'))
       throw new Error('killed')
     })

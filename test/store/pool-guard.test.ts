@@ -1,17 +1,14 @@
-import { mkdirSync, rmSync, statfsSync } from 'node:fs'
+// @module-tag full
+import fs, { mkdirSync, rmSync } from 'node:fs'
+import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import { describe, expect, test, vi } from 'vitest'
 import { xattr } from '../../src/filesystem/index.js'
 import { silentLog } from '../../src/observability/index.js'
 import { DataDir } from '../../src/store/index.js'
 import { canMountPool, mergerfsPool } from '../support/pool.js'
-import { eventually, tempDir } from '../support/temp.js'
+import { cleanUp, eventually, tempDir } from '../support/temp.js'
 import { OWNER, openDisks } from './disks-support.js'
-
-vi.mock('node:fs', async (original) => {
-  const fs = await original<typeof import('node:fs')>()
-  return { ...fs, statfsSync: vi.fn(fs.statfsSync) }
-})
 
 describe.skipIf(!canMountPool())('the guard of a pool', () => {
   /** Opens a data directory that is on both disks of a pool. */
@@ -25,7 +22,12 @@ describe.skipIf(!canMountPool())('the guard of a pool', () => {
   test('checks a folder in use without blocking calls', async () => {
     const { disks, dir } = await openOnPool()
     const getAttributeSync = vi.spyOn(xattr(), 'getAttributeSync')
-    vi.mocked(statfsSync).mockClear()
+    const statfsSync = vi.spyOn(fs, 'statfsSync')
+    syncBuiltinESMExports()
+    cleanUp(() => {
+      vi.restoreAllMocks()
+      syncBuiltinESMExports()
+    })
     expect(await dir.pool!.problem()).toBeUndefined()
     disks[1].unmount()
     expect(await dir.pool!.problem()).toMatchObject({ code: 'UNAVAILABLE' })
