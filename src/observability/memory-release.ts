@@ -12,6 +12,7 @@ import {
   PacedWorker,
   type PacedWorkerComponents,
   type Part,
+  restAfter,
   systemTime,
 } from '../base/index.js'
 import { anonymousBytes } from './anonymous-memory.js'
@@ -33,6 +34,8 @@ const MIB = 2 ** 20
 const RELEASE_STEP_MS = 5_000
 /** The process is idle while it uses less than this part of one core. */
 const IDLE_CPU_MAX = 0.05
+/** During a job, trimming takes at most this part of the time. It can take 250 ms if the C heap is fragmented. */
+const TRIM_SHARE = 0.01
 /** Less growth is not worth a release. */
 const GROWTH_BYTES_MIN = 8 * MIB
 
@@ -81,6 +84,7 @@ export function memoryRelease(components: MemoryReleaseComponents): Required<Par
   const { usage, collect, dropCaches, trim, clock } = components
   let last = { cpuMs: 0, atMs: clock.monotonicMs() }
   let leastBytes = 0
+  let nextTrimMs = 0
   const step = async () => {
     const { cpuMs, bytes } = usage()
     const atMs = clock.monotonicMs()
@@ -90,7 +94,10 @@ export function memoryRelease(components: MemoryReleaseComponents): Required<Par
     const hasGrown = bytes - leastBytes >= GROWTH_BYTES_MIN
     if (!isIdle) {
       worker.noteChange()
-      if (hasGrown) await trim()
+      if (hasGrown && atMs >= nextTrimMs) {
+        await trim()
+        nextTrimMs = atMs + restAfter(clock.monotonicMs() - atMs, TRIM_SHARE)
+      }
     } else if (hasGrown) {
       await dropCaches()
       // V8 shrinks its young generation only when it has seen two collections with few allocations in between.

@@ -14,11 +14,15 @@ const MIB = 2 ** 20
 const LIVE_BYTES = 50 * MIB
 
 /** Starts a part in a simulated process, which a collection and a trim shrink to its live bytes. */
-async function startProcess(create: (components: MemoryReleaseComponents) => Required<Part>) {
+async function startProcess(
+  create: (components: MemoryReleaseComponents) => Required<Part>,
+  { trimMs = 0 } = {},
+) {
   const time = new ManualTime()
   const used = { cpuMs: 0, bytes: LIVE_BYTES }
   const calls: string[] = []
   const counts = { steps: 0, peakBytes: 0 }
+  let blockedMs = 0
   const part = create({
     usage: () => {
       counts.steps++
@@ -29,8 +33,9 @@ async function startProcess(create: (components: MemoryReleaseComponents) => Req
     trim: async () => {
       if (calls.at(-1) === 'collect') used.bytes = LIVE_BYTES
       calls.push('trim')
+      blockedMs += trimMs
     },
-    clock: time.clock,
+    clock: { monotonicMs: () => time.nowMs + blockedMs },
     timers: time.timers,
     log: silentLog,
   })
@@ -59,6 +64,11 @@ test('memory release: a job only trims, and what it has left is freed once', asy
   expect(await run(10)).toEqual(release)
   expect(await run(100, { mibPerSecond: 0.05 })).toEqual([])
   expect(await run(100, { mibPerSecond: 0.05 })).toEqual(release)
+})
+
+test('memory release: slow trims take at most a hundredth of a job', async () => {
+  const { run } = await startProcess(memoryRelease, { trimMs: 250 })
+  expect(await run(100, { cpuShare: 0.5, mibPerSecond: 10 })).toEqual(Array(4).fill('trim'))
 })
 
 test('garbage limit: a job stays near a third of the budget, and an idle process is polled once a second', async () => {
