@@ -1,7 +1,6 @@
 /** `reset` deletes the data of a node. Before that, it names the files whose only copy is here. */
 import { toDpsError } from '../../base/index.js'
 import { hasDataDir } from '../../client/index.js'
-import { DataDir } from '../../store/index.js'
 import { type CliCommand, type CommandContext, noDataDirError } from '../api/context.js'
 import { tilde } from '../output/errors.js'
 import { count, someOf } from '../output/format.js'
@@ -28,6 +27,7 @@ export const reset: CliCommand = async (context, _, options) => {
   await stopNode(context)
   // A node inside this process also uses the data directory.
   await context.close()
+  const { DataDir } = await import('../../store/index.js')
   await DataDir.erase(dataDir, { identity })
   if (context.json) context.value({ event: 'reset', dataDir, identityDeleted: identity })
   else context.line(`deleted ${what} in ${place}`)

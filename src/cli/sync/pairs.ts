@@ -5,7 +5,6 @@ import { readFile } from 'node:fs/promises'
 import { isAbsolute, join, posix, relative, sep } from 'node:path'
 import { DpsError, IGNORE_FILE, toDpsError, WriteScope } from '../../base/index.js'
 import { hasDataDir } from '../../client/index.js'
-import { otherDisks } from '../../store/index.js'
 import { NAS_PATTERNS, type SyncPair } from '../../sync/index.js'
 import { type CliCommand, type CommandContext, noDataDirError } from '../api/context.js'
 import { tilde, usageError } from '../output/errors.js'
@@ -292,6 +291,7 @@ async function checkLocal(context: CommandContext, { id, local }: SyncPair): Pro
     })
   }
   const { dataDir } = context.settings
+  const { otherDisks } = await import('../../store/index.js')
   const own = [dataDir, ...(await otherDisks(dataDir)).map(({ path }) => path)]
   const data = own.map((path) => realPath(context, path)).find(overlaps)
   if (data === undefined) return
