@@ -12,7 +12,6 @@
 import fs from 'node:fs'
 import { basename, dirname, sep } from 'node:path'
 import { promisify } from 'node:util'
-import { crc32 } from './crc.js'
 import { DpsError } from './errors.js'
 
 /** Windows reports a file that another program has open with any of these codes. */
@@ -118,7 +117,9 @@ function* renameWithRetries(from: Path, to: Path, options: RenameOptions): Steps
 
 function* moveByCopying(from: Buffer, to: Buffer, options: RenameOptions): Steps {
   const folder = partOf(to, dirname)
-  const tag = crc32(partOf(to, basename)).toString(16).padStart(8, '0')
+  // Loaded only now, because every command loads this module.
+  const { createHash } = process.getBuiltinModule('node:crypto')
+  const tag = createHash('sha256').update(partOf(to, basename)).digest('hex').slice(0, 8)
   const copy = childOf(folder, Buffer.from(`.dps-move-${tag}`))
   const discardCopy = () => fs.rmSync(copy, { recursive: true, force: true })
   const originals: Original[] = []
