@@ -106,8 +106,11 @@ test.skipIf(process.platform === 'win32')(
 )
 
 test('a disk that reports no size says so, and stores files once it has a capacity', async () => {
-  const none = { type: 0, bsize: 4096, blocks: 0, bavail: 0 }
-  untilTestEnds(vi.spyOn(fs, 'statfs').mockResolvedValue(none as never))
+  const statfs = async (_: unknown, options?: { bigint: boolean }) => {
+    const number = options?.bigint ? BigInt : Number
+    return { type: number(0), bsize: number(4096), blocks: number(0), bavail: number(0) }
+  }
+  untilTestEnds(vi.spyOn(fs, 'statfs').mockImplementation(statfs as never))
   const disks = await openDisks(tempDir())
   expect(disks.warnings()).toMatchObject([{ hint: expect.stringContaining('store.capacity') }])
   expect(disks.unknownSize()).toBeDefined()
