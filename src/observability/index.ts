@@ -11,6 +11,7 @@
  * scope.warn({ peer, request_id }, 'sent bytes that do not match their CID')
  */
 
+export { anonymousBytes } from './anonymous-memory.js'
 export { compactHeap } from './compact-heap.js'
 export { findExecve } from './libc.js'
 export type { WorkerComponents } from './log.js'

@@ -1,7 +1,8 @@
 /** Decides how much memory a decoder may use, and enforces it where the system reports it. */
-import { readFileSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { freemem, totalmem } from 'node:os'
 import { cgroupMemory, memoryBudget } from '../../base/index.js'
+import { anonymousBytes } from '../../observability/index.js'
 
 const MIB = 2 ** 20
 /** Enough for a progressive JPEG of 50 megapixels without chroma subsampling, which must be decoded as a whole. */
@@ -29,18 +30,8 @@ export function decoderMemoryBytes(): number {
  */
 export function watchMemory(pid: number, limitBytes: number, onExceeded: () => void): () => void {
   if (process.platform !== 'linux') return () => {}
-  const timer = setInterval(() => anonymousBytesOf(pid) > limitBytes && onExceeded(), POLL_MS)
+  const timer = setInterval(() => (anonymousBytes(pid) ?? 0) > limitBytes && onExceeded(), POLL_MS)
   return () => clearInterval(timer)
-}
-
-function anonymousBytesOf(pid: number): number {
-  try {
-    const status = readFileSync(`/proc/${pid}/status`, 'latin1')
-    return 1024 * Number(/^RssAnon:\s*(\d+)/m.exec(status)?.[1] ?? 0)
-  } catch {
-    // The process has just exited.
-    return 0
-  }
 }
 
 /** Asks Linux to kill this process, and not the node, if the machine runs out of memory. */
