@@ -1,4 +1,5 @@
 /** The executable: argv → exit code. Loaded by `bin/dps-node.cjs`. */
+import { exitProcess } from './output/exit.js'
 import { processIo } from './output/io.js'
 import { rotateLog } from './output/log-rotation.js'
 import { fromFstab } from './program/fstab.js'
@@ -7,5 +8,4 @@ import { run } from './run.js'
 // In this order, because `io` keeps the environment for a restart, and `rotateLog` changes it.
 const io = processIo()
 rotateLog(process.env)
-// Sockets that are still open must not delay the end of the process.
-void run(fromFstab(process.argv.slice(2)), io).then((code) => process.exit(code))
+void run(fromFstab(process.argv.slice(2)), io).then(exitProcess)

@@ -59,6 +59,22 @@ test('memory limit: a stop signal before the restart is not lost', async () => {
   await expect(started).rejects.toThrow('ended with 130 before it was ready')
 })
 
+// Without that collection, Node.js 24 sometimes deadlocks in `process.exit`.
+test('a node with a small budget collects its garbage after all other exit listeners', async () => {
+  const script = join(tempDir(), 'exit.cjs')
+  writeFileSync(
+    script,
+    `const vm = require('node:vm')
+    const { runInNewContext } = vm
+    vm.runInNewContext = (code, ...rest) => (console.error('ran', code), runInNewContext(code, ...rest))
+    process.once('dps-node-ready', () => process.on('exit', () => console.error('listener')))`,
+  )
+  const env = { DPS_NODE_MEMORY: '300MiB' }
+  const node = await spawnNode({ env, nodeFlags: ['--require', script] })
+  await node.stop()
+  await expect.poll(() => node.log).toMatch(/listener\nran globalThis\.gc\?\.\(\)\n$/)
+})
+
 test.runIf(process.platform === 'linux')(
   'memory limit: a cgroup that is too small gets a warning',
   async () => {

@@ -2,6 +2,7 @@
 import type { Readable, Writable } from 'node:stream'
 import { DpsError, isSingleExecutable, toDpsError } from '../../base/index.js'
 import { calledAs, isStartedByNpm } from './called-as.js'
+import { exitProcess } from './exit.js'
 import { applyRuntimeOptions, type RuntimeOptions } from './runtime-options.js'
 
 export type OutStream = Writable & { isTTY?: boolean; columns?: number }
@@ -57,7 +58,7 @@ export function processIo(): Io {
         for (const signal of STOP_SIGNALS) process.off(signal, listener)
       }
     },
-    exit: (code) => process.exit(code),
+    exit: exitProcess,
   }
 }
 
