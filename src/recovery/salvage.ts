@@ -3,7 +3,7 @@
 import { mkdir, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { CID } from 'multiformats/cid'
-import { DpsError, toDpsError } from '../base/index.js'
+import { DpsError, otherDisks, toDpsError } from '../base/index.js'
 import { HistoryKeys } from '../chain/index.js'
 import { digestOf, formatCid } from '../content/index.js'
 import {
@@ -22,7 +22,7 @@ import {
   type FilesNetwork,
   OpenExtents,
 } from '../read/index.js'
-import { DataDir, diskIdOf, openSavedDisk, otherDisks } from '../store/index.js'
+import { DataDir, diskIdOf, openSavedDisk } from '../store/index.js'
 import { Scratch } from '../vault/index.js'
 import type { SavedBlocks } from './saved-blocks.js'
 import { SavedChunks } from './saved-chunks.js'

@@ -3,7 +3,7 @@ import { randomBytes, randomUUID } from 'node:crypto'
 import { existsSync, mkdirSync, statSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { isAbsolute, join, posix, relative, sep } from 'node:path'
-import { DpsError, IGNORE_FILE, toDpsError, WriteScope } from '../../base/index.js'
+import { DpsError, IGNORE_FILE, otherDisks, toDpsError, WriteScope } from '../../base/index.js'
 import { hasDataDir } from '../../client/index.js'
 import { NAS_PATTERNS, type SyncPair } from '../../sync/index.js'
 import { type CliCommand, type CommandContext, noDataDirError } from '../api/context.js'
@@ -291,7 +291,6 @@ async function checkLocal(context: CommandContext, { id, local }: SyncPair): Pro
     })
   }
   const { dataDir } = context.settings
-  const { otherDisks } = await import('../../store/index.js')
   const own = [dataDir, ...(await otherDisks(dataDir)).map(({ path }) => path)]
   const data = own.map((path) => realPath(context, path)).find(overlaps)
   if (data === undefined) return

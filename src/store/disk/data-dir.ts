@@ -6,13 +6,14 @@ import {
   DpsError,
   FORMAT,
   OWN_STAMP,
+  otherDisks,
   refuseNewerData,
   shellWord,
   toDpsError,
   versionFileOf,
   writeCommand,
 } from '../../base/index.js'
-import { checkDiskFormat, diskIdOf, eraseDisk, otherDisks } from './disk-list.js'
+import { checkDiskFormat, diskIdOf, eraseDisk } from './disk-list.js'
 import { makeRoom } from './disk-space.js'
 import { exposureByOwner, PROBE_FOLDER, probeFileSystem } from './file-system-probe.js'
 import { LockFile } from './lock-file.js'

@@ -8,13 +8,17 @@ import { randomUUID } from 'node:crypto'
 import { readdir, rm } from 'node:fs/promises'
 import { isAbsolute, join, relative, resolve } from 'node:path'
 import {
+  type DiskListFile,
   DpsError,
+  diskListFileOf,
   FORMAT,
   type FormatStamp,
+  type ListedDisk,
   MirroredFile,
   OWN_STAMP,
   otherFormat,
   parseStamp,
+  readDiskList,
   shellWord,
   writeCommand,
 } from '../../base/index.js'
@@ -38,17 +42,6 @@ const FILES = [
 /** What a newly formatted disk contains. */
 const EXPECTED = ['lost+found', ...FILES]
 
-export interface ListedDisk {
-  /** Missing until the disk was opened for the first time. */
-  id?: string
-  /** Absolute, or relative to the data directory for the disk in it. */
-  path: string
-  /** 0: limited only by the disk. */
-  capacityBytes?: number
-  /** True if the disk is away and its files are fetched from other nodes. */
-  isLost?: boolean
-}
-
 export interface DiskMarker {
   id: string
   /** The node that uses the disk. Missing for the disk in a data directory. */
@@ -57,17 +50,12 @@ export interface DiskMarker {
 }
 
 export class DiskList {
-  readonly #file: MirroredFile<FormatStamp & { disks: ListedDisk[] }>
+  readonly #file: DiskListFile
   readonly #root: string
   disks: ListedDisk[] = []
 
   constructor({ file, root, own }: { file: string; root: string; own: string }) {
-    this.#file = new MirroredFile(file, (bytes) => {
-      const stamp = parseStamp(bytes.toString())
-      if (stamp?.format !== FORMAT) return stamp && { ...stamp, disks: [] }
-      const disks: ListedDisk[] = JSON.parse(bytes.toString()).disks
-      return disks.every(({ path }) => typeof path === 'string') ? { ...stamp, disks } : undefined
-    })
+    this.#file = diskListFileOf(file)
     this.#root = root
     this.disks = [{ path: relative(root, own) }]
   }
@@ -79,14 +67,8 @@ export class DiskList {
    * @throws DATA_LOSS if both are corrupt, FAILED_PRECONDITION if the list has another format
    */
   async load(): Promise<() => Promise<string | undefined>> {
-    const file = this.#file
-    const { value, isCorrupt, repair } = await file.read()
-    const hint = () =>
-      `set it aside with: ${file.setAsideCommand()}; then add each disk again, which keeps its files: dps-node disk add DIR`
-    if (isCorrupt) throw file.corruptError(hint())
-    if (value === undefined) return repair
-    if (value.format !== FORMAT) throw otherFormat(file.path, value, hint())
-    this.disks = value.disks
+    const { disks, repair } = await readDiskList(this.#file)
+    this.disks = disks ?? this.disks
     return repair
   }
 
@@ -113,20 +95,6 @@ export class DiskList {
 /** Whether the disk is in the data directory. It is created again if its folder is empty. */
 export function isOwn({ path }: ListedDisk): boolean {
   return !isAbsolute(path)
-}
-
-/**
- * The disks of a node besides the one in its data directory.
- *
- * @param root the data directory
- * @throws DATA_LOSS if `disks.json` and its copy are corrupt, FAILED_PRECONDITION if it has another format
- */
-export async function otherDisks(root: string): Promise<{ id: string; path: string }[]> {
-  const list = new DiskList({ file: join(root, 'disks.json'), root, own: join(root, 'disk') })
-  await list.load()
-  return list.disks.flatMap((disk) =>
-    isOwn(disk) ? [] : [{ id: disk.id ?? '', path: list.pathOf(disk) }],
-  )
 }
 
 /** The id in the folder's `disk.json`. Undefined if the folder is not a disk, or can't be read. */

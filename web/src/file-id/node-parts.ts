@@ -42,6 +42,8 @@ export const existsSync = undefined
 export const rmSync = undefined
 export const dirname = undefined
 export const join = undefined
+export const isAbsolute = undefined
+export const resolve = undefined
 
 /** Only imported, for renaming files. */
 export const basename = undefined
