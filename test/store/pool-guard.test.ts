@@ -1,7 +1,7 @@
 // @module-tag full
-import fs, { mkdirSync, rmSync } from 'node:fs'
+import fs, { cpSync, existsSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { describe, expect, test, vi } from 'vitest'
 import { xattr } from '../../src/filesystem/index.js'
 import { silentLog } from '../../src/observability/index.js'
@@ -47,6 +47,44 @@ describe.skipIf(!canMountPool())('the guard of a pool', () => {
     })
     rmSync(record, { recursive: true })
     await (await open()).close()
+  })
+
+  test('gives a branch a new witness after a restore or a rebalance has moved it', async () => {
+    const { root, disks, dir } = await openOnPool()
+    await dir.close()
+    const [kept, emptied] = disks.map(({ path }) => join(path, 'dps', 'dps-pool'))
+    cpSync(emptied!, kept!, { recursive: true })
+    rmSync(emptied!, { recursive: true })
+    const open = () => DataDir.open(root, { create: false })
+    await (await open()).close()
+    // Only a witness shows this loss, because the branch has no other file.
+    renameSync(join(disks[1].path, 'dps'), join(disks[1].path, 'lost'))
+    await expect(open()).rejects.toThrow('a disk of its pool')
+  })
+
+  test('opens a copy on a local disk after a crash while its record was being removed', async () => {
+    const { root, dir } = await openOnPool()
+    await dir.close()
+    const copy = join(tempDir(), 'dps')
+    cpSync(root, copy, { recursive: true })
+    const { rm } = fs.promises
+    // A recursive removal deletes the files in any order.
+    const crash = vi.spyOn(fs.promises, 'rm').mockImplementation(async (path, options) => {
+      if (basename(String(path)) !== 'dps-pool') return await rm(path, options)
+      await rm(join(String(path), readdirSync(path).find((name) => name.endsWith('.witness'))!))
+    })
+    const restore = () => {
+      crash.mockRestore()
+      syncBuiltinESMExports()
+    }
+    syncBuiltinESMExports()
+    cleanUp(restore)
+    const open = () => DataDir.open(copy, { create: false })
+    await (await open()).close()
+    expect(existsSync(join(copy, 'dps-pool'))).toBe(true)
+    restore()
+    await (await open()).close()
+    expect(existsSync(join(copy, 'dps-pool'))).toBe(false)
   })
 
   test('does not accept the loss of a disk that drops out after the start', async () => {

@@ -106,13 +106,13 @@ export class PoolGuard {
   /** Records the layout, and guards the databases until {@link stop}. Only the process that has locked the data directory may call it. */
   async start(): Promise<void> {
     const { folder } = this.#init
-    const removeRecord = () => rm(this.#path, { recursive: true, force: true })
-    if (await isLocal(folder)) return await removeRecord().catch(() => {})
+    if (await isLocal(folder)) return await removeRecord(this.#path).catch(() => {})
     if (this.#warning !== undefined) {
-      await removeRecord()
+      await removeRecord(this.#path)
       this.#record = undefined
     }
-    await this.#save(await readLayout(folder))
+    // A restore or a rebalance can leave a branch without a witness, although the layout is the same.
+    await this.#save(await readLayout(folder), { force: true })
     this.#release = guardDatabases(folder, async () => {
       const problem = await this.problem()
       if (problem !== undefined) throw problem
@@ -166,8 +166,8 @@ export class PoolGuard {
     return missing.filter((path) => !this.#record?.accepted.includes(path))
   }
 
-  /** Writes only if something has changed, so that idle disks can sleep. A full or read-only pool keeps its old record. */
-  async #save(layout: DiskLayout): Promise<void> {
+  /** Unless forced, writes only if something has changed, so that idle disks can sleep. A full or read-only pool keeps its old record. */
+  async #save(layout: DiskLayout, { force = false } = {}): Promise<void> {
     const { folder, kind } = this.#init
     const names = await namesIn(folder)
     const entries = [kind.marker, ...kind.essentials].filter((name) => names.includes(name))
@@ -177,7 +177,7 @@ export class PoolGuard {
       !hasLostPart(before.layout, layout) &&
       !hasLostPart(layout, before.layout) &&
       String([before.entries, before.accepted]) === String([entries, this.#accepted])
-    if (isCurrent) return
+    if (isCurrent && !force) return
     const branches = (await branchPathsOf(folder)).map((branch) => join(branch, POOL_FOLDER))
     const [witness] = await witnessesIn(this.#path)
     const generation = witness === undefined ? randomUUID() : generationOf(witness)
@@ -230,6 +230,13 @@ async function readRecord(path: string): Promise<PoolRecord | undefined> {
   } catch {
     return undefined
   }
+}
+
+/** Deletes the record before the witnesses, because a crash must not leave a list of witnesses that are gone. */
+async function removeRecord(path: string): Promise<void> {
+  await rm(join(path, RECORD), { force: true })
+  await syncFolder(path).catch(() => {})
+  await rm(path, { recursive: true, force: true })
 }
 
 async function witnessesIn(path: string): Promise<string[]> {
