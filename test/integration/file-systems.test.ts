@@ -170,6 +170,76 @@ describe.skipIf(!canMountPool())('a pool that loses a disk', () => {
     await expect(node.start()).rejects.toThrow('mixes two different versions')
   })
 
+  describe('after the loss is accepted', () => {
+    /** Stops the node if it runs, and loses the second disk with exactly those files that match the shell patterns. */
+    async function lose(
+      { node, disk, kept, lost }: Awaited<ReturnType<typeof nodeOnPool>>,
+      patterns: string,
+    ) {
+      if (node.running) await node.stop()
+      const witnesses = readdirSync(join(lost, 'dps-pool')).filter((name) => /witness$/.test(name))
+      drain(lost, kept)
+      const files = `${patterns} dps-pool/${witnesses[0]}`
+      execFileSync('sh', ['-c', `rm -r ${files}`], { cwd: kept })
+      disk.unmount()
+      execFileSync('mount', ['-t', 'tmpfs', '-o', 'ro', 'dps', disk.path])
+      await expect(node.start()).rejects.toThrow(MISSING_DISK)
+    }
+
+    async function addVault(node: TestNode): Promise<{ vault: string; words: string }> {
+      const vault = tempDir()
+      const { stdout: words } = await node.ok(['vault', 'add', 'usb', vault], { input: '' })
+      await node.ok(['vault', 'run'])
+      return { vault, words }
+    }
+
+    const accept = (node: TestNode) => node.run(['verify', '--repair', '--force'])
+
+    test('the hints recreate lost markers, and the databases are repaired', async () => {
+      const pool = await nodeOnPool()
+      const { node } = pool
+      await lose(
+        pool,
+        'version.json* disk/disk.json* meta/CURRENT disk/index/MANIFEST-* raft/state-*/CURRENT',
+      )
+      for (const marker of ['version.json', 'disk.json']) {
+        const { stderr } = await accept(node)
+        const command = /again with: (echo .*)/.exec(stderr)?.[1]
+        expect(command, stderr).toContain(marker)
+        execFileSync('sh', ['-c', command!])
+      }
+      expect(await accept(node)).toMatchObject({ code: 0 })
+      await node.start()
+      expect(await read(node)).toBe(TEXT)
+      await node.ok(['put', '-', '/new'], { input: 'new' })
+    })
+
+    test('lost chunks return from a vault, and files without a backup are listed', async () => {
+      const pool = await nodeOnPool()
+      const { node } = pool
+      await addVault(node)
+      await node.stop()
+      await node.ok(['put', '-', '/newer'], { input: TEXT.toUpperCase() })
+      await lose(pool, 'disk/chunks/*/0*')
+      const { code, stdout } = await accept(node)
+      expect(code).toBe(3)
+      expect(stdout).toContain('needed by /newer')
+      await node.start()
+      expect(await read(node)).toBe(TEXT)
+    })
+
+    test('a lost drive is rebuilt from a vault', async () => {
+      const pool = await nodeOnPool()
+      const { node } = pool
+      const { vault, words } = await addVault(node)
+      await lose(pool, 'raft disk/chunks/*/0*')
+      expect((await accept(node)).stderr).toContain('starts with an empty drive')
+      await node.start()
+      await node.ok(['vault', 'rebuild', vault], { input: words })
+      expect(await read(node)).toBe(TEXT)
+    })
+  })
+
   test('an added disk counts as missing, and is used again without a restart', async () => {
     const { path, disks } = mergerfsPool({ policy: 'rand', extra: WITH_MMAP })
     const node = await spawnNode()

@@ -269,7 +269,8 @@ export class CommandContext {
     const { dataDir } = this.settings
     const found = await this.findNode()
     if (found !== undefined) return await this.#connect(found, false)
-    if (!hasDataDir(dataDir)) throw noDataDirError(dataDir)
+    // The version file may be among the lost files. Opening the directory then says how to recreate it.
+    if (!acceptsLoss && !hasDataDir(dataDir)) throw noDataDirError(dataDir)
     const { createNode } = await import('../../node/index.js')
     const settings: Settings = { ...this.settings, offline: true, reportsDamage }
     // The command prints its own messages. Of the node inside this process, only warnings are interesting.

@@ -117,14 +117,15 @@ export class DataDir {
     await DataDir.checkFormat(path)
     let pool = await inspectPool(paths, poolOptions)
     if (!(await DataDir.exists(path))) {
-      if (!create) {
+      const hasLostFiles = pool?.warning !== undefined
+      if (!create && !hasLostFiles) {
         throw new DpsError('FAILED_PRECONDITION', `no data directory at ${paths.root}`, {
           exitCode: EXIT_NO_DATA_DIR,
           hint: 'create one with: dps-node init',
         })
       }
       // If the version file is missing but data exists, the directory is damaged, not new.
-      if (await stat(paths.disk).catch(() => undefined)) {
+      if (hasLostFiles || (await stat(paths.disk).catch(() => undefined))) {
         throw new DpsError(
           'DATA_LOSS',
           `${paths.version} is missing, although there is data beside it`,
