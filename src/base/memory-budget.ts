@@ -50,6 +50,8 @@ const SHARES = {
   referenceWrites: [4, 8],
   /** The write buffer for the index of the history's pages. */
   historyWrites: [2, 12],
+  /** LevelDB's cache for the local index of one vault, and the same again for its write buffer. */
+  vaultIndex: [1, 4],
 } as const
 
 /** Up to this size, a disk gets the smallest write buffers, ballast and reserve. From the next one on, it gets the largest. */

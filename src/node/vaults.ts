@@ -1,5 +1,5 @@
 /** The parts of a node for vaults. Reading comes first, because the data plane uses it. Writing uses the data plane. */
-import type { Part } from '../base/index.js'
+import { cgroupMemory, type Part } from '../base/index.js'
 import type { CopiesService, ExtentOverview, Policies } from '../healing/index.js'
 import {
   asObserved,
@@ -130,6 +130,7 @@ export function vaultWritingParts(environment: Environment, init: VaultWritingIn
     },
     reportedLost,
     pressure,
+    freeMemoryBytes: () => cgroupMemory().freeBytes,
     hasUnreadable: () => {
       const { failuresTolerated = 0, isPastUnreadable = false } = copies.health() ?? {}
       return failuresTolerated < 0 || isPastUnreadable

@@ -45,6 +45,8 @@ import { type Contender, Turns } from './turns.js'
 
 export interface VaultWriterComponents extends TurnComponents {
   repositories: Pick<Repositories, 'of'>
+  /** Returns the bytes that can be allocated before the container or service reaches its memory limit. */
+  freeMemoryBytes(): number
 }
 
 interface Job extends TaskOptions, Contender {
@@ -72,6 +74,10 @@ const SCAN_SHARE = 0.02
 /** The rest between two searches for lost contents doubles so often. */
 const REPEATS_MAX = 6
 const MESSAGE_CHARS_MAX = 1000
+/** A task needs about half of this. The other half keeps the program's code in the page cache. */
+const TASK_MEMORY_BYTES = 100e6
+/** A scheduled task waits at most this long for memory, so that a container that is always full is still backed up. */
+const MEMORY_WAIT_MS_MAX = 15 * MINUTE_MS
 
 const TASKS: Record<VaultTask, (turn: VaultTurn, request: TaskOptions) => Promise<void>> = {
   backup,
@@ -95,6 +101,8 @@ export class VaultWriter {
     VaultTask,
     { untilMs: number; forMs: number; cause: string | undefined }
   >()
+  /** The monotonic time since which each due task has been waiting for memory. */
+  readonly #memoryWaits = new Map<VaultTask, number>()
   /** The fencing token of this writer's last turn. */
   #token = -1
   /** Of a scheduled task, until the worker has reported it. */
@@ -173,8 +181,11 @@ export class VaultWriter {
         await this.#scanLost(view, options)
       }
       const isBegun = [...this.#jobs.keys()].some((job) => job.task === task)
-      if (isBegun || !(await this.#isDue(task))) continue
+      const isDue = !isBegun && (await this.#isDue(task))
       const makesRoom = task === 'cool' && vault.settings.isOverflow === true
+      if (isDue && !makesRoom && this.#waitsForMemory(task)) continue
+      this.#memoryWaits.delete(task)
+      if (!isDue) continue
       this.#begin({ name: this.#name, task, isAsked: false }, makesRoom, options).catch((error) => {
         this.#failure = error
       })
@@ -183,6 +194,15 @@ export class VaultWriter {
     this.#failure = undefined
     if (failure !== undefined) throw failure
     return LOOK_MS
+  }
+
+  /** Whether to postpone a scheduled task, because other work such as a large sync has filled the container's memory. */
+  #waitsForMemory(task: VaultTask): boolean {
+    const nowMs = this.#components.clock.monotonicMs()
+    const sinceMs = this.#memoryWaits.get(task) ?? nowMs
+    this.#memoryWaits.set(task, sinceMs)
+    const isShort = this.#components.freeMemoryBytes() < TASK_MEMORY_BYTES
+    return isShort && nowMs - sinceMs < MEMORY_WAIT_MS_MAX
   }
 
   async #isDue(task: VaultTask): Promise<boolean> {

@@ -1,12 +1,16 @@
 /** A local LevelDB whose values begin with their CRC-32C. Nothing is synced, so it only suits what can be computed again. */
 import { mkdir, rm } from 'node:fs/promises'
-import { crc32c, DpsError, toDpsError, yieldEvery } from '../../base/index.js'
+import { crc32c, DpsError, memoryFor, toDpsError, yieldEvery } from '../../base/index.js'
 import { levelDb, levelError, openScrubbed, type ScrubbedDb } from '../../leveldb/index.js'
 
 /** Without a value, the row is deleted. */
 export type DbChange = [key: Buffer, value: Uint8Array | undefined]
 
-const SIZES = { writeBufferSize: 4 << 20, maxFileSize: 8 << 20, cacheSize: 4 << 20 }
+const sizes = () => ({
+  writeBufferSize: memoryFor('vaultIndex'),
+  maxFileSize: 8 << 20,
+  cacheSize: memoryFor('vaultIndex'),
+})
 /** Looking up this many rows takes about two milliseconds. */
 export const TURN_LOOKUPS = 256
 
@@ -28,7 +32,7 @@ export class CheckedDb {
       await mkdir(path, { recursive: true, mode: 0o700 })
       // After damage, the next read fails.
       const scrubbing = { name: 'vault-index-scrub', onDamage: () => {} }
-      return new CheckedDb(path, await openScrubbed(() => levelDb(path, SIZES), path, scrubbing))
+      return new CheckedDb(path, await openScrubbed(() => levelDb(path, sizes()), path, scrubbing))
     }
     try {
       return await open()
