@@ -64,6 +64,17 @@ test.each<[string, (a: Computer, b: Computer) => void, string?]>([
   expect([(await b.sync()).halt, await isUploaded()]).toEqual([undefined, true])
 })
 
+test('a synced file that was moved to an ignored folder and edited there is not uploaded without asking', async () => {
+  const { a, b, isUploaded } = await withSecret()
+  b.remove(SECRET)
+  a.write({ '.dpsignore': '' })
+  await a.sync()
+  b.move('work', 'build')
+  b.write({ 'build/plan': 'secret' })
+  expect((await b.sync()).halt).toMatchObject({ cause: 'unignored', examples: ['build'] })
+  expect(await isUploaded()).toBe(false)
+})
+
 test('an answer holds only for the patterns of its question, also for files that come later', async () => {
   const { a, b } = await withSecret()
   a.remove('.dpsignore')

@@ -93,10 +93,15 @@ export class IgnoreRules {
     const [patterns, keeping] = [new Set<string>(), new Set<string>()]
     const isSelected = (folder: SyncItem) =>
       folder === tree.root || this.filter.isSelected(tree.pathOf(folder, 'local'))
-    // Patterns tell `a` from `A`. On a disk that doesn't, an ignored file can take the place of a synced one.
-    const isRespelled = (a: string, b: string) => a !== b && tree.localKey(a) === tree.localKey(b)
+    // A synced entry counts too if it has a new path: it may have been moved to an ignored place and edited there. On a
+    // case-insensitive disk, an ignored `A` can also replace a synced `a`.
+    const hasNewPath = (item: SyncItem): boolean => {
+      if (item === tree.root) return false
+      const { parent, name } = item.local!
+      return parent !== item.base?.parent || name !== item.base.name || hasNewPath(parent)
+    }
     const entries = [...tree.unsettled]
-      .filter(({ local, base }) => local && (!base || isRespelled(local.name, base.name)))
+      .filter((item) => item.local && hasNewPath(item))
       .map((item) => ({ item, path: tree.pathOf(item, 'local'), isFolder: !!item.folder }))
       .filter(({ item }) => isSelected(item.folder ? item : item.local!.parent))
       .sort((a, b) => a.path.length - b.path.length)
