@@ -37,6 +37,9 @@ const SPAN_BYTES_MAX = 512 * 1024
 const openFile = promisify(open)
 const closeFile = promisify(close)
 
+/** Shared by all synchronous reads, because a buffer for each one doubles the work of the garbage collector. */
+let syncBuffer = Buffer.alloc(0)
+
 export interface TableFile {
   path: string
   sizeBytes: number
@@ -143,12 +146,12 @@ class Table {
     this.#readRun(reads.length === 1 ? reads : [{ offset, size, resolve, reject }])
   }
 
-  /** Like {@link readHead}, but blocks the event loop. */
+  /** Like {@link readHead}, but blocks the event loop. The next call overwrites the result, so copy what you keep. */
   readHeadSync(key: Uint8Array, valueBytes: number): Buffer | undefined {
     const head = this.#headOf(key, valueBytes)
     if (head === undefined) return undefined
-    const bytes = Buffer.allocUnsafeSlow(head.size)
-    return bytes.subarray(0, readSync(this.#file, bytes, 0, head.size, head.offset))
+    if (syncBuffer.length < head.size) syncBuffer = Buffer.allocUnsafeSlow(head.size)
+    return syncBuffer.subarray(0, readSync(this.#file, syncBuffer, 0, head.size, head.offset))
   }
 
   /** Each entry begins within the first {@link BLOCK_BYTES} of its block. */

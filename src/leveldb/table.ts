@@ -149,15 +149,19 @@ export function* blocksOfTable(file: Buffer): Generator<TableBlock> {
  */
 export function findBlock(index: Buffer, key: Uint8Array): BlockHandle | undefined {
   const { restarts, end } = layoutOf(index)
-  let found: Buffer | undefined
-  // In an index, each row is a restart point, so a binary search needs no others.
+  let found: number | undefined
+  // In an index, each row is a restart point and has its whole key, so a binary search can compare the keys in place.
   for (let from = 0, to = restarts; from < to; ) {
     const middle = (from + to) >> 1
-    const row = rowAt(new VarintReader(index, index.readUInt32LE(end + 4 * middle)), NO_KEY)
-    if (Buffer.compare(userKeyOf(row.key), key) < 0) from = middle + 1
-    else [to, found] = [middle, row.value]
+    const rowStart = index.readUInt32LE(end + 4 * middle)
+    const reader = new VarintReader(index, rowStart)
+    const [, keyBytes] = [reader.number(), reader.number(), reader.number()]
+    const keyEnd = reader.at + keyBytes - TAG_BYTES
+    if (index.compare(key, 0, key.length, reader.at, keyEnd) < 0) from = middle + 1
+    else [to, found] = [middle, rowStart]
   }
-  return found && handleOf(found)
+  if (found === undefined) return undefined
+  return handleOf(rowAt(new VarintReader(index, found), NO_KEY).value)
 }
 
 /** The value of a key in a verified block. Deletions are ignored. */

@@ -81,7 +81,8 @@ export class TableReader {
     const [file] = this.#filesIn(this.#listed, key)
     if (file === undefined) return 'unlisted'
     const head = this.#open.ifOpen(file.path)?.readHeadSync(key, sizeBytes)
-    return head && findRecord(head, key)
+    const record = head && findRecord(head, key)
+    return record && Buffer.from(record)
   }
 
   /**
