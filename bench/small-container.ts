@@ -4,6 +4,7 @@
  */
 import fs from 'node:fs'
 import path from 'node:path'
+import { until } from './cluster-meter.js'
 import { buildExecutable } from './earlier-build.js'
 import {
   execute,
@@ -54,7 +55,13 @@ function createCgroup() {
     prefix: ['sh', '-c', 'echo $$ >"$0/cgroup.procs" && exec "$@"', folder] as const,
     anonymousBytes: () => field('memory.stat', names.anonymous),
     kills: () => field(names.events, 'oom_kill'),
-    remove: () => fs.rmdirSync(folder),
+    /** Also kills the sync process that a killed node has left behind. */
+    async remove() {
+      const pids = () => fs.readFileSync(path.join(folder, 'cgroup.procs'), 'utf8').match(/\d+/g)
+      for (const pid of pids() ?? []) process.kill(Number(pid), 'SIGKILL')
+      await until('the cgroup is empty', async () => pids() === null)
+      fs.rmdirSync(folder)
+    },
   }
 }
 
@@ -96,6 +103,6 @@ export async function run(): Promise<void> {
     clearInterval(sampler)
     if (cgroup.kills() > 0) note(`the kernel has killed ${cgroup.kills()} processes`)
     await node.stop()
-    cgroup.remove()
+    await cgroup.remove()
   }
 }

@@ -7,6 +7,7 @@
  */
 import { runInNewContext } from 'node:vm'
 import {
+  cgroupMemory,
   delay,
   memoryBudget,
   PacedWorker,
@@ -21,6 +22,8 @@ import { trimNativeHeap } from './libc.js'
 export interface MemoryReleaseComponents extends PacedWorkerComponents {
   /** The CPU time of the process so far, and the memory that it uses. */
   usage(): { cpuMs: number; bytes: number }
+  /** The bytes that all processes of the container or service may still allocate together. Infinity without a limit. */
+  freeBytes(): number
   /** Runs a full garbage collection, which stops the process for some 50 ms. */
   collect(): Promise<void>
   /** Frees what the process keeps for the next job, such as threads and pools. */
@@ -41,10 +44,13 @@ const GROWTH_BYTES_MIN = 8 * MIB
 
 /** From this budget on, V8's own limits keep the garbage small enough. */
 const SMALL_BUDGET_BYTES = 600 * MIB
-/** Above this part of a small budget, garbage is limited. The rest is for other processes and the page cache. */
+/** Garbage is limited once the process has more than this part of a small budget, or its container has less left. */
 const PRESSURE_SHARE = 1 / 3
 /** The garbage that may then pile up, as a part of the budget. */
 const GARBAGE_SHARE = 1 / 20
+/** It is further limited to this part of the container's free memory, which the kernel and other processes need too. */
+const FREE_SHARE = 1 / 16
+const GARBAGE_BYTES_MIN = 2 * MIB
 const PRESSURE_STEP_MS = { growing: 50, resting: 1_000 }
 
 /** Another thread frees the bytes of dead buffers after a collection. */
@@ -72,7 +78,9 @@ export function processMemoryRelease(
     gc()
     await delay(SWEEP_MS)
   }
-  const components = { usage, collect, dropCaches, trim: trimNativeHeap, log, ...systemTime }
+  const freeBytes = () => cgroupMemory().freeBytes
+  const trim = trimNativeHeap
+  const components = { usage, freeBytes, collect, dropCaches, trim, log, ...systemTime }
   const budgetBytes = memoryBudget()
   const parts = [memoryRelease(components)]
   if (budgetBytes < SMALL_BUDGET_BYTES) parts.push(garbageLimit(components, budgetBytes))
@@ -113,12 +121,21 @@ export function memoryRelease(components: MemoryReleaseComponents): Required<Par
   return { serviceId, start: async () => worker.start(RELEASE_STEP_MS), stop: () => worker.stop() }
 }
 
-/** Returns a part that collects the garbage whenever the process is above a third of the budget, and has grown by a twentieth of it. */
+/**
+ * Returns a part that limits the garbage while memory is short. It collects whenever the process has grown by a
+ * twentieth of the budget, and sooner the fuller the container is.
+ */
 export function garbageLimit(
   components: MemoryReleaseComponents,
   budgetBytes: number,
 ): Required<Part> {
-  const { usage, collect, trim } = components
+  const { usage, freeBytes, collect, trim } = components
+  const isDue = (bytes: number, grownBytes: number) => {
+    if (grownBytes < GARBAGE_BYTES_MIN) return false
+    const free = freeBytes()
+    const isShort = bytes > PRESSURE_SHARE * budgetBytes || free < PRESSURE_SHARE * budgetBytes
+    return isShort && grownBytes >= Math.min(GARBAGE_SHARE * budgetBytes, FREE_SHARE * free)
+  }
   let stepMs = PRESSURE_STEP_MS.resting
   let lastBytes = 0
   let leastBytes = Number.POSITIVE_INFINITY
@@ -127,7 +144,7 @@ export function garbageLimit(
     const isGrowing = bytes - lastBytes >= MIB
     lastBytes = bytes
     leastBytes = Math.min(leastBytes, bytes)
-    if (bytes > PRESSURE_SHARE * budgetBytes && bytes - leastBytes >= GARBAGE_SHARE * budgetBytes) {
+    if (isDue(bytes, bytes - leastBytes)) {
       await collect()
       await trim()
       lastBytes = usage().bytes

@@ -16,7 +16,7 @@ const LIVE_BYTES = 50 * MIB
 /** Starts a part in a simulated process, which a collection and a trim shrink to its live bytes. */
 async function startProcess(
   create: (components: MemoryReleaseComponents) => Required<Part>,
-  { trimMs = 0 } = {},
+  { trimMs = 0, freeBytes = Number.POSITIVE_INFINITY } = {},
 ) {
   const time = new ManualTime()
   const used = { cpuMs: 0, bytes: LIVE_BYTES }
@@ -28,6 +28,7 @@ async function startProcess(
       counts.steps++
       return { ...used }
     },
+    freeBytes: () => freeBytes,
     dropCaches: async () => void calls.push('drop'),
     collect: async () => void calls.push('collect'),
     trim: async () => {
@@ -79,4 +80,12 @@ test('garbage limit: a job stays near a third of the budget, and an idle process
   await run(5)
   expect(await run(20)).toEqual([])
   expect(counts.steps).toBe(20)
+})
+
+test('garbage limit: even a small process keeps little garbage if other processes have filled its container', async () => {
+  const create = (components: MemoryReleaseComponents) => garbageLimit(components, 256e6)
+  const { run, counts } = await startProcess(create, { freeBytes: 40e6 })
+  await run(2, { mibPerSecond: 10 })
+  expect(await run(20, { mibPerSecond: 10 })).toContain('collect')
+  expect(counts.peakBytes).toBeLessThan(LIVE_BYTES + 6 * MIB)
 })
