@@ -41,6 +41,11 @@ const IDLE_CPU_MAX = 0.05
 const TRIM_SHARE = 0.01
 /** Less growth is not worth a release. */
 const GROWTH_BYTES_MIN = 8 * MIB
+/**
+ * Delay after which a release is repeated once. Timers and other threads free some of a job's
+ * memory only seconds later, and the process doesn't shrink until that is collected and trimmed.
+ */
+const REPEAT_AFTER_MS = 15_000
 
 /** From this budget on, V8's own limits keep the garbage small enough. */
 const SMALL_BUDGET_BYTES = 600 * MIB
@@ -93,6 +98,7 @@ export function memoryRelease(components: MemoryReleaseComponents): Required<Par
   let last = { cpuMs: 0, atMs: clock.monotonicMs() }
   let leastBytes = 0
   let nextTrimMs = 0
+  let repeatAtMs = Number.POSITIVE_INFINITY
   const step = async () => {
     const { cpuMs, bytes } = usage()
     const atMs = clock.monotonicMs()
@@ -106,7 +112,8 @@ export function memoryRelease(components: MemoryReleaseComponents): Required<Par
         await trim()
         nextTrimMs = atMs + restAfter(clock.monotonicMs() - atMs, TRIM_SHARE)
       }
-    } else if (hasGrown) {
+    } else if (hasGrown || atMs >= repeatAtMs) {
+      repeatAtMs = hasGrown ? atMs + REPEAT_AFTER_MS : Number.POSITIVE_INFINITY
       await dropCaches()
       // V8 shrinks its young generation only when it has seen two collections with few allocations in between.
       await collect()

@@ -57,14 +57,15 @@ async function startProcess(
   return { run, counts }
 }
 
-test('memory release: a job only trims, and what it has left is freed once', async () => {
+test('memory release: a job only trims, and its memory is released when it ends and again later', async () => {
   const { run } = await startProcess(memoryRelease)
   const release = ['drop', 'collect', 'collect', 'trim']
   expect(await run(10)).toEqual(release)
   expect(await run(20, { cpuShare: 0.5, mibPerSecond: 10 })).toEqual(Array(4).fill('trim'))
   expect(await run(10)).toEqual(release)
+  expect(await run(20)).toEqual(release)
   expect(await run(100, { mibPerSecond: 0.05 })).toEqual([])
-  expect(await run(100, { mibPerSecond: 0.05 })).toEqual(release)
+  expect(await run(100, { mibPerSecond: 0.05 })).toEqual([...release, ...release])
 })
 
 test('memory release: slow trims take at most a hundredth of a job', async () => {
