@@ -1,5 +1,6 @@
 #!/usr/bin/env node
-// Checks the version of Node.js, sets what can be set only before anything else runs, and starts the commands.
+// The entry point. Checks the Node.js version, applies the settings that only take effect before
+// other code runs, and starts the CLI.
 'use strict'
 
 const [major, minor] = process.versions.node.split('.').map(Number)
@@ -11,22 +12,23 @@ if (major < 20 || (major === 20 && minor < 19)) {
   process.exit(1)
 }
 
-// LevelDB needs more than the usual four threads, because a write that waits for the disk keeps one busy. Node reads
-// this number when the first thread is needed.
+// LevelDB needs more than the default four threads, because each write that waits for the disk
+// blocks a thread. Node.js reads this variable when it first uses the thread pool.
 process.env.UV_THREADPOOL_SIZE ??= '16'
 
-// Lets the heap grow by 70 % between full garbage collections. V8 counts the bytes of Buffers too, so a
-// node that sent 1 GiB would otherwise collect 97 times, which took half of its processor time.
+// Let the heap grow by 70% between full garbage collections. V8 also counts the memory of Buffers,
+// so a node that sent 1 GiB would otherwise collect 97 times and spend half of its CPU time doing
+// so.
 require('node:v8').setFlagsFromString('--heap-growing-percent=70')
-// A node collects its garbage when a load has ended.
+// A node triggers a garbage collection when it becomes idle after a busy period.
 require('node:v8').setFlagsFromString('--expose-gc')
 
-// A small Buffer keeps its whole pool in memory for as long as it lives. Node.js 24 has raised their size to 64 KiB.
+// A small Buffer keeps its whole pool alive, and Node.js 24 raised the default pool size to 64 KiB.
 Buffer.poolSize = 8192
 
-// Once a block of this size was freed, the C library of Linux keeps freed memory for the next buffers. Before that, it
-// returns each buffer of a chunk to the system, and every new one costs 256 page faults: up to half of the time of a
-// download.
+// Once a block of this size has been freed, the C library on Linux keeps freed memory for later
+// allocations. Until then, it returns every chunk buffer to the operating system, and each new
+// buffer costs 256 page faults, which can take up to half of a download's time.
 void new ArrayBuffer(16 * 1024 * 1024)
 
 try {

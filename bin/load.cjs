@@ -1,5 +1,6 @@
-// Loads the bundles in `dist/`, with the code that V8 compiled for them in an earlier run. Compiling a node takes a third
-// of a second. See docs/decisions/0066-compiled-code-is-kept.md.
+// Loads the bundles in `dist/` using a cache of the code that V8 compiled in an earlier run,
+// because compiling the code of a node takes a third of a second. See
+// docs/decisions/0066-compiled-code-is-kept.md.
 'use strict'
 
 const fs = require('node:fs')
@@ -7,19 +8,25 @@ const { dirname, join } = require('node:path')
 const { cachedDataVersionTag } = require('node:v8')
 const { constants, Script } = require('node:vm')
 
-// The same as `require('node:module')`, which would also load the loader for ES modules.
+// Equivalent to `require('node:module')`, but avoids loading the ES module loader.
 const { createRequire } = module.constructor
 
-/** The command `start` emits this event of `process` when the node is ready. */
+/** Name of the event that the `start` command emits on `process` when the node is ready. */
 const READY = 'dps-node-ready'
-/** By then, a node has called the functions that each start needs. */
+/**
+ * Delay between the node becoming ready and writing the code cache. By then, the node has called
+ * every function that startup needs.
+ */
 const KEEP_AFTER_MS = 2000
-/** Enough for all bundles of about three versions of the program or of Node.js. */
+/**
+ * Maximum number of files in the code cache. This is enough for all bundles of about three versions
+ * of the program or of Node.js.
+ */
 const FILES_MAX = 48
-/** The build writes a hash of each bundle into its last line. */
+/** Length of the hash that the build writes into the last line of each bundle. */
 const HASH_CHARACTERS = 16
 
-/** Around the text of a bundle. */
+/** `HEAD` and `TAIL` wrap the source of a bundle in a CommonJS module function. */
 const HEAD = '(function (exports, require, module, __filename, __dirname) {'
 const TAIL = '})'
 
@@ -27,15 +34,17 @@ const DIST = join(__dirname, '..', 'dist')
 const bundles = new Map()
 
 /**
- * The descriptor of each bundle, by its path. A node may first need a bundle months after its start, when an update has
- * replaced the file, and the bundles of different builds don't fit together. Windows couldn't replace an open file.
+ * Open file descriptors of the bundles, keyed by path. They are opened at startup because a node
+ * may first need a bundle months later, after an update has replaced the file, and bundles from
+ * different builds are incompatible. The map is empty on Windows, where an open file can't be
+ * replaced.
  */
 const descriptors = new Map()
 for (const name of process.platform === 'win32' ? [] : fs.readdirSync(DIST)) {
   if (name.endsWith('.cjs')) descriptors.set(join(DIST, name), fs.openSync(join(DIST, name), 'r'))
 }
 
-/** Returns what `dist/<name>.cjs` exports. */
+/** Loads `dist/<name>.cjs` on first use and returns its exports. */
 function loadBundle(name) {
   if (!bundles.has(name)) bundles.set(name, load(name))
   return bundles.get(name)
@@ -45,10 +54,12 @@ exports.loadBundle = loadBundle
 function load(name) {
   const file = join(DIST, `${name}.cjs`)
   const requireHere = createRequire(file)
-  // Both need code that Node.js has compiled itself.
+  // Coverage and source maps only work with code that Node.js has compiled itself.
   if (process.env.NODE_V8_COVERAGE || process.sourceMapsEnabled) return requireHere(file)
-  // The build writes only ASCII characters. Node.js keeps a long latin1 text outside of the heap, where it would count
-  // twice, because the heap grows in proportion between collections. Joining texts would copy it there.
+  // The build emits only ASCII. Node.js stores a long latin1 string outside the heap. On the heap
+  // it would cost double, because the heap grows proportionally between collections. String
+  // concatenation would copy the source onto the heap, so the wrapper is added to the bytes
+  // instead.
   const source = withFile(file, (bytes) => bytes.toString('latin1'), HEAD, TAIL)
   const hash = source.slice(0, -TAIL.length - 1).slice(-HASH_CHARACTERS)
   const path = join(cacheFolder(), `${name}-${hash}-${cachedDataVersionTag().toString(16)}.bin`)
@@ -75,8 +86,9 @@ function load(name) {
 }
 
 /**
- * V8 doesn't check compiled code, and may crash on it. So the file has the code twice: comparing the halves is faster than
- * loading a module for a checksum. Returns undefined if they differ.
+ * Returns the compiled code in a cache file, or undefined if the file is corrupt. V8 doesn't
+ * validate cached code and may crash on corrupt data. The file therefore contains the code twice,
+ * because comparing the two halves is faster than loading a checksum module.
  */
 function intactCode(bytes) {
   const code = bytes.subarray(0, bytes.length >>> 1)
@@ -89,14 +101,17 @@ function cacheFolder() {
   return join(folder, 'dps-node')
 }
 
-/** Passes the bytes of a file to `use`, between two texts. Then their memory returns to the system. */
+/**
+ * Reads a file, calls `use` with its bytes wrapped in `head` and `tail`, and then returns the
+ * memory to the operating system.
+ */
 function withFile(path, use, head = '', tail = '') {
   const file = descriptors.get(path) ?? fs.openSync(path, 'r')
   descriptors.delete(path)
   try {
     const end = head.length + fs.fstatSync(file).size
     const size = end + tail.length
-    // A resizable buffer doesn't come from the C library, which would keep its memory.
+    // A resizable buffer is not allocated by the C library, which would hold on to the memory.
     const memory = new ArrayBuffer(size, { maxByteLength: size })
     const bytes = Buffer.from(memory, 0, size)
     bytes.write(head)
@@ -114,12 +129,15 @@ function withFile(path, use, head = '', tail = '') {
   }
 }
 
-/** Writes the compiled code once: soon after a node is ready, or when the process ends. Errors cost time, nothing else. */
+/**
+ * Schedules a single write of the code cache, either shortly after the node is ready or when the
+ * process exits. Errors are ignored, because they only slow down the next start.
+ */
 function keep(script, path) {
   const tag = cachedDataVersionTag()
   const write = () => {
     process.off('exit', write)
-    // After a change of V8's flags, the next process would reject the code.
+    // If V8's flags have changed, the next process would reject the cached code.
     if (cachedDataVersionTag() !== tag) return
     try {
       writeCode(script, path)

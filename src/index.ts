@@ -1,9 +1,11 @@
 /**
- * The package's public API: a client for a node that runs elsewhere, and a peer inside another program. See
- * docs/how-to/library.md. Every type in a signature is exported, also the messages of the API.
+ * The package's public API: a client for a node that runs elsewhere, and a peer that can be
+ * embedded in another program. See docs/how-to/library.md. Every type that appears in a signature
+ * is exported, including the API's message types.
  *
- * Errors are {@link DpsError}s: compare their `code` and `reason`, not their message. A call whose `signal` aborts
- * rejects with the signal's reason. The name of a number ends with its unit: `sizeBytes`, `timeoutMs`, `mtimeNs`.
+ * Errors are {@link DpsError}s: compare their `code` and `reason`, not their message. If a call's
+ * `signal` aborts, the call rejects with the signal's reason. Names of numeric values end with
+ * their unit: `sizeBytes`, `timeoutMs`, `mtimeNs`.
  *
  * @example
  * const client = await connect()

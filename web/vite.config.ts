@@ -1,4 +1,7 @@
-/** Builds the web app into `dist/web`, and serves it during development: see docs/internals/hacking.md. */
+/**
+ * Builds the web app into `dist/web`, and serves it during development: see
+ * docs/internals/hacking.md.
+ */
 import { join } from 'node:path'
 import { defineConfig, type Plugin } from 'vite'
 
@@ -26,8 +29,8 @@ export default defineConfig({
     outDir: '../dist/web',
     emptyOutDir: true,
     target: 'es2022',
-    // Keeps all assets in files, because the content security policy forbids `data:` addresses for scripts
-    // and styles.
+    // Keeps all assets in files, because the content security policy forbids `data:` addresses for
+    // scripts and styles.
     assetsInlineLimit: 0,
     modulePreload: { polyfill: false },
     reportCompressedSize: false,

@@ -1,7 +1,10 @@
-/** Cancellation with AbortSignals. An aborted function throws `signal.reason` unchanged. */
+/**
+ * Helpers for cancellation with `AbortSignal`. An aborted function throws `signal.reason`
+ * unchanged.
+ */
 import { setMaxListeners } from 'node:events'
 
-/** Options of a call that can be cancelled. */
+/** Options for a call that can be cancelled. */
 export interface AbortOptions {
   /** Cancels the call, which then rejects with `signal.reason`. */
   signal?: AbortSignal
@@ -25,8 +28,8 @@ export function delay(ms: number, options: AbortOptions = {}): Promise<void> {
 }
 
 /**
- * Settles like the promise, or rejects with the signal's reason if that comes first. The work
- * behind the promise continues after an abort, so use this only for work that cleans up after
+ * Waits for `promise`, but rejects with the signal's reason if the signal aborts first. The
+ * underlying work keeps running after an abort, so use this only for work that cleans up after
  * itself.
  */
 export function raceSignal<T>(promise: Promise<T>, signal?: AbortSignal): Promise<T> {
@@ -49,8 +52,8 @@ export function raceSignal<T>(promise: Promise<T>, signal?: AbortSignal): Promis
 }
 
 /**
- * Returns a controller that also aborts when `parent` does. `dispose` removes its listener from the
- * parent.
+ * Creates an `AbortController` that also aborts when `parent` does. Call its `dispose` method to
+ * remove the listener from the parent.
  */
 export function childController(parent?: AbortSignal): AbortController & { dispose(): void } {
   const controller = new AbortController() as AbortController & { dispose(): void }

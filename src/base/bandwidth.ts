@@ -1,20 +1,30 @@
 import { type AbortOptions, delay } from './abort.js'
 
-/** After a pause, the bytes of this much time may pass at once. */
+/**
+ * Burst size of the rate limit, expressed as time: after an idle period, this many milliseconds'
+ * worth of bytes may be sent at once.
+ */
 const BURST_MS = 250
 
-/** A rate limit (token bucket): keeps the average rate of all transfers that share it below a limit. */
+/**
+ * A token-bucket rate limiter that caps the combined average rate of all transfers that share it.
+ */
 export class BandwidthLimit {
   readonly #bytesPerMs: number
-  /** When the bytes that were taken so far are paid for. */
+  /**
+   * Monotonic time at which the bytes taken so far will have been paid off at the configured rate.
+   */
   #paidAtMs = 0
 
-  /** @param bytesPerSecond 0: no limit */
+  /**
+   * Creates a limiter with the given rate.
+   * @param bytesPerSecond the maximum average rate, or 0 for no limit
+   */
   constructor(bytesPerSecond: number) {
     this.#bytesPerMs = bytesPerSecond / 1000
   }
 
-  /** Resolves when so many bytes may pass. */
+  /** Waits until the rate limit allows transferring `bytes` more bytes. */
   async take(bytes: number, options: AbortOptions): Promise<void> {
     if (this.#bytesPerMs === 0) return
     const nowMs = performance.now()
@@ -22,7 +32,7 @@ export class BandwidthLimit {
     if (this.#paidAtMs > nowMs) await delay(this.#paidAtMs - nowMs, options)
   }
 
-  /** Yields the bytes in slices, each when it may pass. */
+  /** Splits `bytes` into slices and yields each slice as soon as the rate limit allows it. */
   async *slices(bytes: Uint8Array, options: AbortOptions): AsyncGenerator<Uint8Array> {
     const step = Math.ceil(this.#bytesPerMs * BURST_MS) || bytes.length
     for (let at = 0; at < bytes.length; at += step) {

@@ -1,13 +1,29 @@
-/** Group commit: handles items together that arrive in the same turn of the event loop, or while earlier ones are handled. */
+/**
+ * Group commit: batches items that arrive in the same turn of the event loop, or while an earlier
+ * batch is being processed.
+ */
 
 export interface BatcherInit<Item, Result> {
-  /** Returns the result of each item, in their order; none if they are all undefined. If it rejects, all items of the batch have failed. */
+  /**
+   * Processes a batch and returns one result per item, in the same order. It may return an empty
+   * array if all results are undefined. If it rejects, every item in the batch fails.
+   */
   handle(batch: readonly Item[]): Promise<readonly (Result | Promise<Result>)[]>
-  /** Chooses the next batch. If it is empty, the items wait until another one arrives or a batch ends. @default all */
+  /**
+   * Selects the next batch from the waiting items. If it selects none, the items wait until another
+   * item arrives or a batch finishes.
+   * @default all
+   */
   choose?(waiting: readonly Item[]): readonly Item[]
-  /** For how many milliseconds the next batch should still wait for further items. @default 0 */
+  /**
+   * Returns how many more milliseconds to wait for additional items before starting the next batch.
+   * @default 0
+   */
   delayMs?(waiting: readonly Item[]): number
-  /** The most batches at the same time. @default 1 */
+  /**
+   * Maximum number of batches processed concurrently.
+   * @default 1
+   */
   concurrency?: number
 }
 
@@ -16,6 +32,10 @@ interface Caller<Result> {
   reject(error: unknown): void
 }
 
+/**
+ * Collects individually submitted items into batches, and gives each caller the result for its own
+ * item.
+ */
 export class Batcher<Item extends object, Result> {
   readonly #init: BatcherInit<Item, Result>
   readonly #waiting = new Map<Item, Caller<Result>>()
@@ -28,7 +48,10 @@ export class Batcher<Item extends object, Result> {
     this.#freeSlots = init.concurrency ?? 1
   }
 
-  /** @param item a new object for each call */
+  /**
+   * Queues an item for a batch and resolves with the item's result.
+   * @param item must be a new object on each call, because items are tracked by identity
+   */
   add(item: Item): Promise<Result> {
     return new Promise((resolve, reject) => {
       this.#waiting.set(item, { resolve, reject })
@@ -36,7 +59,10 @@ export class Batcher<Item extends object, Result> {
     })
   }
 
-  /** Call it when `delayMs` may have become shorter. */
+  /**
+   * Schedules a check for whether a batch can start. Call it when the result of `delayMs` may have
+   * decreased.
+   */
   wake(): void {
     if (this.#isScheduled || this.#waiting.size === 0 || this.#freeSlots === 0) return
     this.#isScheduled = true
@@ -78,7 +104,10 @@ export class Batcher<Item extends object, Result> {
   }
 }
 
-/** The first items whose sizes add up to at most `bytesMax`, and at least one. */
+/**
+ * Returns the longest prefix of `items` whose total size is at most `bytesMax`. The first item is
+ * always included, even if it is larger.
+ */
 export function firstUpTo<Item extends { sizeBytes: number }>(
   bytesMax: number,
   items: readonly Item[],

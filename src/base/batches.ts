@@ -1,6 +1,9 @@
-/** Groups the items of a stream, so that they are looked up or stored together. */
+/** Groups the items of a stream so that they can be looked up or stored in batches. */
 
-/** Groups the items of a stream into arrays of `max` items. Only the last one may be shorter, and none is empty. */
+/**
+ * Groups the items of a stream into arrays of `max` items. Only the last array may be shorter, and
+ * no array is empty.
+ */
 export async function* batches<T>(
   items: AsyncIterable<T> | Iterable<T>,
   max: number,
@@ -15,7 +18,10 @@ export async function* batches<T>(
   if (batch.length > 0) yield batch
 }
 
-/** Groups consecutive chunks that fit into `bytesMax` together. A larger chunk gets a group of its own. */
+/**
+ * Groups consecutive chunks into arrays whose total size is at most `bytesMax`. A chunk above that
+ * size gets a group of its own.
+ */
 export async function* runs<T extends { sizeBytes: number }>(
   refs: AsyncIterable<T> | Iterable<T>,
   bytesMax: number,

@@ -1,20 +1,28 @@
 /**
- * Reads the memory limits of this process's cgroups, and what they have left. `process.availableMemory()` counts the page cache as used,
- * and `process.constrainedMemory()` misses the limits of parent groups, such as a systemd slice or a Kubernetes pod.
+ * Reads the memory limits of this process's cgroups and how much memory remains under them. The
+ * built-in functions are not sufficient: `process.availableMemory()` counts the page cache as used,
+ * and `process.constrainedMemory()` misses the limits of parent groups, such as a systemd slice or
+ * a Kubernetes pod.
  */
 import { readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 
 interface Hierarchy {
-  /** Finds the path of the group in `/proc/self/cgroup`. */
+  /** Pattern that extracts the cgroup's path from `/proc/self/cgroup`. */
   membership: RegExp
   mountPoint: string
   limitFiles: string[]
-  /** The lines of `memory.stat` for the memory that the kernel can't drop, including that of child groups. */
+  /**
+   * Pattern for the lines of `memory.stat` that report memory the kernel can't reclaim, including
+   * that of child groups.
+   */
   usage: RegExp
 }
 
-/** See cgroups(7). A machine may have both versions, but only one of them controls memory. */
+/**
+ * The cgroup v1 and v2 hierarchies; see cgroups(7). A machine may have both, but only one of them
+ * controls memory.
+ */
 const HIERARCHIES: Hierarchy[] = [
   {
     membership: /^\d+:(?:[^:]*,)?memory(?:,[^:]*)?:(.*)$/m,
@@ -31,10 +39,11 @@ const HIERARCHIES: Hierarchy[] = [
 ]
 
 /**
- * Returns the lowest limit of this process's cgroup and those above it, and the bytes that can be allocated before one of
- * them reaches its limit. Both are Infinity without cgroups.
+ * Returns the lowest memory limit of this process's cgroup and its ancestors, and the number of
+ * bytes that can be allocated before any of them reaches its limit. Both are Infinity if there are
+ * no cgroups.
  *
- * @param read returns the content of a file, or an empty text if it is missing
+ * @param read returns the contents of a file, or an empty string if the file is missing
  */
 export function cgroupMemory(read = readOrEmpty): { limitBytes: number; freeBytes: number } {
   const memberships = read('/proc/self/cgroup')

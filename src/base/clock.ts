@@ -1,28 +1,40 @@
-/** The source of time, passed in so that tests and the simulator can control it. */
+/** A source of time. It is injected so that tests and the simulator can control it. */
 export interface Clock {
-  /** Wall clock, milliseconds since the epoch. May jump. */
+  /**
+   * Returns the wall-clock time in milliseconds since the epoch. It may jump in either direction.
+   */
   now(): number
-  /** Milliseconds since an arbitrary start. Never goes back. */
+  /**
+   * Returns the milliseconds elapsed since an arbitrary starting point. The value never decreases.
+   */
   monotonicMs(): number
-  /** See {@link confirmedNow}. Missing if the clock accepts every jump at once. */
+  /**
+   * Returns the wall-clock time without unconfirmed forward jumps; see {@link confirmedNow}. Clocks
+   * that accept every jump immediately omit this method.
+   */
   confirmedNow?(sinceMs: number): number
-  /** True while `now` is an estimate without a wall clock. It then lacks the time for which the machine was off. */
+  /**
+   * Returns true while `now` is only an estimate because no usable wall clock is available. The
+   * estimate doesn't include the time during which the machine was off.
+   */
   isEstimated?(): boolean
 }
 
 /**
- * Returns `now` without the forward jumps that are not confirmed yet, in milliseconds since the epoch. Code that
- * deletes by a date must use this time, because a wrong clock must not delete anything.
+ * Returns the current time, in milliseconds since the epoch, excluding forward clock jumps that
+ * have not been confirmed yet. Code that deletes data by age must use this time, so that a wrong
+ * clock never causes a deletion.
  *
- * @param sinceMs the start of the period whose expiry is checked. Earlier jumps don't shorten it. 0 if it is not known
+ * @param sinceMs the start of the period being checked for expiry, or 0 if unknown. Jumps before
+ *   that time don't affect the period
  */
 export function confirmedNow(clock: Pick<Clock, 'now' | 'confirmedNow'>, sinceMs = 0): number {
   return clock.confirmedNow?.(sinceMs) ?? clock.now()
 }
 
-/** For parts that only measure durations. */
+/** A clock for components that only measure durations. */
 export type MonotonicClock = Pick<Clock, 'monotonicMs'>
-/** For parts that only need the date. */
+/** A clock for components that only need the current date and time. */
 export type WallClock = Pick<Clock, 'now'>
 
 export const systemClock: Clock = {
@@ -30,7 +42,7 @@ export const systemClock: Clock = {
   monotonicMs: () => performance.now(),
 }
 
-/** The time in nanoseconds since the epoch, as files have it. */
+/** Returns the current time in nanoseconds since the epoch, the unit of file timestamps. */
 export function nowNs(clock: WallClock = systemClock): bigint {
   return BigInt(Math.floor(clock.now())) * 1_000_000n
 }
@@ -39,27 +51,36 @@ export const MINUTE_MS = 60_000
 export const HOUR_MS = 60 * MINUTE_MS
 export const DAY_MS = 24 * HOUR_MS
 
-/** Larger than the differences between correctly set clocks. */
+/** Tolerated clock skew, in milliseconds. Correctly set clocks differ by less than this. */
 export const CLOCK_TOLERANCE_MS = MINUTE_MS
-/** Milliseconds since the epoch. This program was written later, so a clock that shows an earlier date is wrong. */
+/**
+ * Earliest plausible date, in milliseconds since the epoch. This program was written after that
+ * date, so a clock that shows an earlier one is wrong.
+ */
 export const EARLIEST_MS = Date.UTC(2026, 0, 1)
 
-/** Whether the date of a past event must be from a wrong clock: it is in the future, or before {@link EARLIEST_MS}. */
+/**
+ * Checks whether the timestamp of a past event must have come from a wrong clock, because it is in
+ * the future or before {@link EARLIEST_MS}.
+ */
 export function isWrongDate(dateMs: number, nowMs: number): boolean {
   return nowMs >= EARLIEST_MS && (dateMs > nowMs + CLOCK_TOLERANCE_MS || dateMs < EARLIEST_MS)
 }
 
-/** The longest delay of `setTimeout`. With a longer one it fires at once. */
+/**
+ * Maximum delay that `setTimeout` supports, in milliseconds. With a longer delay, the timer fires
+ * immediately.
+ */
 export const TIMER_MS_MAX = 2 ** 31 - 1
 
 /**
- * Timers, passed in so that tests and the simulator can control them. Timers that are due at the
- * same moment run in the order in which they were set.
+ * Timer functions, injected so that tests and the simulator can control them. Timers that are due
+ * at the same time run in the order in which they were set.
  */
 export interface Timers {
   /**
-   * Calls `run` once, at the earliest after `delayMs`.
-   * @returns a function that cancels the timer; it has no effect later
+   * Calls `run` once, after at least `delayMs` milliseconds.
+   * @returns a function that cancels the timer, and does nothing if the timer has already fired
    */
   after(delayMs: number, run: () => void): () => void
   /**
@@ -68,8 +89,8 @@ export interface Timers {
    */
   turn(run: () => void): void
   /**
-   * Resolves when the data that already waits in the sockets has been read. Node.js runs timers
-   * before it reads sockets: after a busy moment, a timeout can fire although the answer has
+   * Resolves once the data already waiting in the sockets has been read. Node.js runs timers before
+   * it polls sockets, so after a busy period a timeout can fire even though the response has
    * arrived.
    */
   settle(): Promise<void>
@@ -77,20 +98,21 @@ export interface Timers {
 
 export const systemTimers: Timers = {
   after: (delayMs, run) => {
-    // Newer versions of Node.js print a warning for a time that has passed.
+    // Newer versions of Node.js print a warning for a negative delay.
     const timer = setTimeout(run, Math.max(0, delayMs))
     return () => clearTimeout(timer)
   },
   turn: (run) => void setImmediate(run),
-  // The first setImmediate may run before the poll phase. The second one certainly runs after it.
+  // The first setImmediate may run before the poll phase. The second is guaranteed to run after it.
   settle: () => new Promise((resolve) => setImmediate(() => setImmediate(resolve))),
 }
 
 export const systemTime = { clock: systemClock, timers: systemTimers }
 
 /**
- * A monotonic clock that leaves out most of the time in which the process was paused or its machine suspended. It must
- * be read regularly: of the time between two readings, at most `gapMsMax` count.
+ * Wraps a monotonic clock so that it excludes most of the time during which the process was paused
+ * or the machine was suspended. The clock must be read regularly, because it advances by at most
+ * `gapMsMax` between two readings.
  */
 export function withoutPauses(clock: MonotonicClock, gapMsMax: number): MonotonicClock {
   let readMs = clock.monotonicMs()

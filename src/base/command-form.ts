@@ -1,35 +1,55 @@
 /**
- * Writes the commands in a hint as the reader has to type them. The source code always says `dps-node`, after a colon.
- * The terminal and the web app replace that just before they show the text.
+ * Rewrites the commands in hints into the form that the user has to type. In the source code, a
+ * command always follows a colon and starts with `dps-node`. The CLI and the web app substitute the
+ * actual invocation just before they display the text.
  */
 
-/** What a command consists of besides its own words. */
+/**
+ * Describes how the user invokes the program: everything in a command line except the command's own
+ * arguments.
+ */
 export interface CommandForm {
-  /** For example `dps-node`, `npx dps-node` or `node bin/dps-node.cjs`. */
+  /**
+   * The command that runs the program, for example `dps-node`, `npx dps-node` or
+   * `node bin/dps-node.cjs`.
+   */
   program: string
-  /** ` --data-dir DIR` or ` --node URL`. Empty if a command finds the node without it. */
+  /**
+   * The option that selects the node: ` --data-dir DIR` or ` --node URL`. Empty if commands find
+   * the node without an option.
+   */
   nodeFlag: string
-  /** Only if the program is the single executable. `system` is for example `Linux x64`. */
+  /**
+   * Path and platform (for example `Linux x64`) of the executable. Set only if the program runs as
+   * a single-file executable.
+   */
   executable?: { path: string; system: string }
 }
 
-/** The form for an installed program and the default data directory. */
+/** The invocation of an installed program that uses the default data directory. */
 export const PLAIN_FORM: CommandForm = { program: 'dps-node', nodeFlag: '' }
 
 /**
- * Whether a command for another machine must say that it belongs in a clone. Elsewhere, `npx` would fetch whatever
- * package has this name, and give it the arguments.
+ * Checks whether a command shown for another machine needs a note that it must be run in a clone of
+ * the repository. Outside a clone, `npx` would download whichever package has this name and pass it
+ * the arguments.
  */
 export const needsClone = ({ program, executable }: CommandForm) =>
   executable === undefined && program !== PLAIN_FORM.program
 
-/** The form for a machine that gets the program as {@link howToGetProgram} says. */
+/**
+ * Returns the invocation to use on a machine that received the program as described by
+ * {@link howToGetProgram}.
+ */
 export function formOfNewMachine({ program, executable }: CommandForm): CommandForm {
   if (executable === undefined) return { program, nodeFlag: '' }
   return { program: executable.path.endsWith('.exe') ? '.\\dps-node' : './dps-node', nodeFlag: '' }
 }
 
-/** The shortest way to get the program onto another machine: a text that ends with a command. */
+/**
+ * Returns instructions for the quickest way to get the program onto another machine, as an
+ * explanation and the command to run.
+ */
 export function howToGetProgram({ executable }: CommandForm): [text: string, command: string] {
   if (executable === undefined) {
     return [
@@ -46,30 +66,39 @@ export function howToGetProgram({ executable }: CommandForm): [text: string, com
 
 const QUOTED = `'[^']*'|"[^"]*"`
 const WORD = String.raw`(?:${QUOTED}|\\.|[^\s'",;\\])+`
-/** Matches a command, with its words as the group, or a quoted name, which must stay as it is. */
+/**
+ * Matches either a command, capturing its arguments, or a quoted name, which must be left
+ * unchanged.
+ */
 const COMMAND_OR_NAME = new RegExp(
   `(?<=: (?:sudo )?| or )dps-node(?=$|[ ,;])((?: (?!or |and )${WORD})*)|(?<= )(?=['"])${WORD}`,
   'g',
 )
-/** The words before a command for another machine: "ask a member …: ", "run on nas: ", "create one there: ". */
+/**
+ * Matches the phrases that introduce a command to be run on another machine, such as "ask a member
+ * …: ", "run on nas: " and "create one there: ".
+ */
 const ELSEWHERE = /^(ask|on) |\b(run|do) on |on another member: |\bthere( with)?: /
 
-/** Returns the commands in a text, without `dps-node`. */
+/** Extracts the commands from a text and returns them without the leading `dps-node`. */
 export function commandsIn(text: string): string[] {
   return [...text.matchAll(COMMAND_OR_NAME)].flatMap(([, words]) => words?.trim() ?? [])
 }
 
 /**
- * Returns a complete command for the same node.
+ * Builds a complete command line that targets the node described by the given form.
  *
- * @param words the arguments, like `cluster invite`
+ * @param words the arguments, for example `cluster invite`
  */
 export function commandIn({ program, nodeFlag }: CommandForm, words: string): string {
   const isComplete = /(^| )--(data-dir|node|help)( |=|$)|^help\b/.test(words)
   return `${program}${words === '' ? '' : ' '}${words}${isComplete ? '' : nodeFlag}`
 }
 
-/** Completes the commands in a text. Those for another machine get no option that names a node. */
+/**
+ * Rewrites every command in `text` into a complete command line. Commands meant for another machine
+ * don't get the option that selects the node.
+ */
 export function completeCommands(text: string, form: CommandForm): string {
   return text.replace(COMMAND_OR_NAME, (match: string, words: string | undefined, at: number) => {
     if (words === undefined) return match

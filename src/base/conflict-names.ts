@@ -1,23 +1,27 @@
-/** Reads the names of conflict copies, for sync and for the web app. */
+/** Parses the file names of conflict copies. Shared by sync and the web app. */
 
-/** The name of every conflict copy contains this text. */
+/** A substring that appears in the name of every conflict copy. */
 export const CONFLICT_MARK = '(conflict'
 
 const LABEL =
   / \((?:conflict, (?<device>[^()]*), \d{4}-\d\d-\d\d(?:, \d+)?|conflicted copy (?:(?<user>[^()]*) )?\d{4}-\d\d-\d\d \d{6})\)(?=(?:\.[^.]*)?$)/
 
 export interface ConflictName {
-  /** The name of which this one is a copy. */
+  /** Name of the file that the conflict copy was made from. */
   original: string
-  /** The computer that has made the copy. Nextcloud's client doesn't name it. */
+  /**
+   * The device that created the conflict copy. Undefined for copies from Nextcloud's client, which
+   * doesn't record it.
+   */
   device: string | undefined
-  /** The person, if Nextcloud's client has named one. */
+  /** The user who created the conflict copy, if Nextcloud's client recorded one in the name. */
   user: string | undefined
 }
 
 /**
- * Reads a name like `plan (conflict, laptop, 2026-12-26).txt`, or like `plan (conflicted copy 2026-12-26 143012).txt`,
- * which Nextcloud's desktop client gives. Undefined for other names.
+ * Parses the name of a conflict copy, such as `plan (conflict, laptop, 2026-12-26).txt`, or `plan
+ * (conflicted copy 2026-12-26 143012).txt` as created by Nextcloud's desktop client. Returns
+ * undefined for any other name.
  */
 export function parseConflictName(name: string): ConflictName | undefined {
   const found = name.includes(CONFLICT_MARK) ? LABEL.exec(name) : null

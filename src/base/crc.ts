@@ -1,10 +1,14 @@
 /**
- * CRC-32 (as in zlib) and CRC-32C (RFC 3720, B.4). A compiled package computes them. It doesn't load everywhere, for
- * example on Windows without the Visual C++ runtime. Then slower code gives the same results.
+ * CRC-32 (as in zlib) and CRC-32C (RFC 3720, B.4), computed by a native addon. Where the addon
+ * doesn't load, for example on Windows without the Visual C++ runtime, a slower fallback gives the
+ * same results.
  */
 import { createRequire } from 'node:module'
 
-/** Returns an unsigned number. `before` is the result for the preceding bytes. */
+/**
+ * A function that computes a CRC as an unsigned integer. To checksum data incrementally, pass the
+ * CRC of the preceding bytes as `before`.
+ */
 type Crc = (bytes: Uint8Array, before?: number) => number
 
 interface Crcs {
@@ -12,25 +16,35 @@ interface Crcs {
   crc32c: Crc
 }
 
-/** Loaded at the first call, because most commands need no checksum and start faster without. */
+/**
+ * The CRC implementations. They are loaded on first use, because most commands need no checksums
+ * and start faster without them.
+ */
 let crcs: Crcs | undefined
 
 /**
- * CRC-32 as in zlib and gzip (RFC 1952), as an unsigned 32-bit number.
+ * Computes the CRC-32 used by zlib and gzip (RFC 1952), as an unsigned 32-bit integer.
  *
- * @param before the result for the preceding bytes
+ * @param before the CRC of the preceding bytes
  */
 export function crc32(bytes: Uint8Array, before?: number): number {
   crcs ??= loadCrcs()
   return crcs.crc32(bytes, before)
 }
 
-/** Like {@link crc32}, with the Castagnoli polynomial: CRC-32C (RFC 3720, B.4). */
+/**
+ * Computes the CRC-32C (Castagnoli polynomial; RFC 3720, B.4). The parameters are the same as for
+ * {@link crc32}.
+ */
 export function crc32c(bytes: Uint8Array, before?: number): number {
   crcs ??= loadCrcs()
   return crcs.crc32c(bytes, before)
 }
 
+/**
+ * Loads the native CRC functions, falling back to zlib and a JavaScript implementation if the addon
+ * can't be loaded.
+ */
 export function loadCrcs(
   require: (name: string) => unknown = createRequire(import.meta.url),
 ): Crcs {

@@ -4,13 +4,22 @@ import { type MonotonicClock, systemTime, TIMER_MS_MAX, type Timers } from './cl
 import { DpsError } from './errors.js'
 
 export interface DeadlineOptions extends AbortOptions {
-  /** @default the system's */
+  /**
+   * The clock and timers to use.
+   * @default the system's
+   */
   time?: { clock: MonotonicClock; timers: Pick<Timers, 'after'> }
 }
 
-/** Limits the time of a call, over all its attempts. It also passes when its signal aborts. Must be cleared at the end. */
+/**
+ * An overall time limit for a call, including all of its retries. The deadline also expires when
+ * its signal aborts. The caller must call `clear` when done.
+ */
 export class Deadline {
-  /** The latest failure of an attempt, for `errorOf`. */
+  /**
+   * The error of the most recent failed attempt. It is passed to `errorOf` when the deadline
+   * expires.
+   */
   lastError: unknown
   readonly #time: NonNullable<DeadlineOptions['time']>
   readonly #endMs: number
@@ -21,7 +30,10 @@ export class Deadline {
   #reason: { error: unknown } | undefined
   #waiting: ((reason: unknown) => void) | undefined
 
-  /** @param errorOf returns the reason, when the time is over */
+  /**
+   * Starts a deadline that expires after `timeoutMs` milliseconds.
+   * @param errorOf creates the error to report on timeout
+   */
   constructor(
     timeoutMs: number,
     errorOf: (lastError: unknown) => unknown,
@@ -40,26 +52,30 @@ export class Deadline {
     }
   }
 
-  /** In milliseconds, at least 1. */
+  /** Returns the remaining time in milliseconds. The result is always at least 1. */
   leftMs(): number {
     return Math.max(1, this.#endMs - this.#time.clock.monotonicMs())
   }
 
-  /** @throws the reason if the deadline has passed */
+  /** Throws the timeout error or the abort reason if the deadline has expired. */
   check(): void {
     if (this.#reason !== undefined) throw this.#reason.error
   }
 
-  /** Calls `giveUp` with the reason when the deadline passes, or at once if it has. It replaces the one before. */
+  /**
+   * Registers `giveUp` to be called with the error when the deadline expires, or calls it
+   * immediately if it already has. Replaces any previously registered callback.
+   */
   onPassed(giveUp: (reason: unknown) => void): void {
     if (this.#reason !== undefined) giveUp(this.#reason.error)
     else this.#waiting = giveUp
   }
 
   /**
-   * Settles like the promise, or rejects when the deadline passes. Only one call may wait at a time.
+   * Waits for `promise`, but rejects if the deadline expires first. Only one call may wait at a
+   * time.
    *
-   * @param onPassed cancels the work, if that is possible
+   * @param onPassed called on expiry, to cancel the work where possible
    */
   race<T>(promise: Promise<T>, onPassed?: (reason: unknown) => void): Promise<T> {
     return new Promise((resolve, reject) => {
@@ -71,11 +87,12 @@ export class Deadline {
     })
   }
 
-  /** Lets it pass now. */
+  /** Expires the deadline immediately. */
   exceed(): void {
     this.#pass(this.#errorOf(this.lastError))
   }
 
+  /** Cancels the timer and removes the callback and the abort listener. */
   clear(): void {
     this.#cancelTimer()
     this.#waiting = undefined
@@ -94,14 +111,18 @@ export class Deadline {
   }
 }
 
-/** The usual error of a deadline. @param what begins its message */
+/**
+ * Creates the standard DEADLINE_EXCEEDED error for an operation that timed out after `ms`
+ * milliseconds.
+ * @param what the prefix of the error message
+ */
 export function noAnswer(what: string, ms: number): DpsError {
   return new DpsError('DEADLINE_EXCEEDED', `${what}: no answer in ${ms} ms`)
 }
 
 /**
- * Runs `work` with a deadline. After `ms` milliseconds its signal aborts, and this rejects with
- * DEADLINE_EXCEEDED and a message that begins with `what`.
+ * Runs `work` with a timeout. After `ms` milliseconds, the signal passed to `work` aborts, and the
+ * call rejects with DEADLINE_EXCEEDED and a message that starts with `what`.
  */
 export async function withDeadline<T>(
   ms: number,

@@ -1,21 +1,28 @@
-/** Reads `disks.json`, the list of a node's disks. It is not in `store/`, so that commands can read it without loading a node. */
+/**
+ * Reads `disks.json`, the list of a node's disks. This module lives outside `store/` so that
+ * commands can read the list without loading the node's code.
+ */
 import { isAbsolute, join, resolve } from 'node:path'
 import { FORMAT, type FormatStamp, otherFormat, parseStamp } from './format.js'
 import { type MirroredContent, MirroredFile } from './mirrored-file.js'
 
 export interface ListedDisk {
-  /** Missing until the disk was opened for the first time. */
+  /** The disk's unique ID. It is missing until the disk has been opened for the first time. */
   id?: string
-  /** Absolute, or relative to the data directory for the disk in it. */
+  /**
+   * Location of the disk's folder. The path is absolute, except for the disk inside the data
+   * directory, where it is relative to that directory.
+   */
   path: string
-  /** 0: limited only by the disk. */
+  /** Maximum number of bytes to store on the disk. 0 means that only the disk's size limits it. */
   capacityBytes?: number
-  /** True if the disk is away and its files are fetched from other nodes. */
+  /** True if the disk is considered lost, so its files are fetched again from other nodes. */
   isLost?: boolean
 }
 
 export type DiskListFile = MirroredFile<FormatStamp & { disks: ListedDisk[] }>
 
+/** Returns a handle to the mirrored disk list at `path`, without reading it. */
 export function diskListFileOf(path: string): DiskListFile {
   return new MirroredFile(path, (bytes) => {
     const stamp = parseStamp(bytes.toString())
@@ -26,9 +33,10 @@ export function diskListFileOf(path: string): DiskListFile {
 }
 
 /**
- * Reads the list without changing anything. `disks` is undefined if there is no list.
+ * Reads the disk list without modifying any file. `disks` is undefined if the list doesn't exist.
  *
- * @throws DATA_LOSS if the file and its copy are corrupt, FAILED_PRECONDITION if it has another format
+ * @throws DATA_LOSS if both the file and its copy are corrupt, FAILED_PRECONDITION if it has a
+ *   different format version
  */
 export async function readDiskList(
   file: DiskListFile,
@@ -42,10 +50,10 @@ export async function readDiskList(
 }
 
 /**
- * Lists the disks of a node besides the one in its data directory.
+ * Lists a node's disks, excluding the one inside its data directory.
  *
  * @param root the data directory
- * @throws as {@link readDiskList}
+ * @throws the same errors as {@link readDiskList}
  */
 export async function otherDisks(root: string): Promise<{ id: string; path: string }[]> {
   const { disks = [] } = await readDiskList(diskListFileOf(join(root, 'disks.json')))

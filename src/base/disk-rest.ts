@@ -1,21 +1,25 @@
 /**
- * Lets the disks of an idle node sleep. Regular work that needs a disk, but that nobody waits for, is done at the same
- * few times a day. See docs/decisions/0103-idle-nodes-rest.md.
+ * Lets the disks of an idle node spin down. Periodic background work that needs a disk is aligned
+ * so that it all runs together, a few times a day. See docs/decisions/0103-idle-nodes-rest.md.
  */
 import { HOUR_MS, type MonotonicClock } from './clock.js'
 
 /**
- * Time between two wake-ups of an idle disk. Drives are rated for some 50,000 starts; four a day stay far below that.
+ * Interval between wake-ups of an idle disk. Hard drives are rated for about 50,000 spin-ups, and
+ * four a day stays far below that.
  */
 export const DISK_REST_MS = 6 * HOUR_MS
 
-/** Milliseconds until the monotonic clock reaches the next multiple of `everyMs`. Timers that use this fire together. */
+/**
+ * Returns the milliseconds until the monotonic clock reaches the next multiple of `everyMs`. Timers
+ * that use this delay fire together.
+ */
 export function untilMultipleOf(everyMs: number, clock: MonotonicClock): number {
-  // Rounded up, so that a timer doesn't fire just before that time.
+  // Round up, so that the timer doesn't fire just before the boundary.
   return Math.ceil(everyMs - (clock.monotonicMs() % everyMs)) + 1
 }
 
-/** Whether the monotonic clock has reached a multiple of `everyMs` since `sinceMs`. */
+/** Checks whether the monotonic clock has crossed a multiple of `everyMs` since `sinceMs`. */
 export function hasPassedMultipleOf(
   everyMs: number,
   clock: MonotonicClock,
@@ -25,8 +29,9 @@ export function hasPassedMultipleOf(
 }
 
 /**
- * Tells when to save a record that changes all the time, but is not worth waking a disk for: regularly while the node
- * writes anyway, and otherwise every {@link DISK_REST_MS}.
+ * Decides when to save a record that changes constantly but is not worth waking a disk for. A save
+ * is due at regular intervals while the node is writing anyway, and otherwise every
+ * {@link DISK_REST_MS}.
  */
 export class SaveSchedule {
   readonly #clock: MonotonicClock
@@ -34,7 +39,10 @@ export class SaveSchedule {
   #savedMs: number
   #changes: number | undefined
 
-  /** @param everyMs time between two saves on a node that writes */
+  /**
+   * Creates a schedule that treats the record as just saved.
+   * @param everyMs the interval between saves while the node is writing
+   */
   constructor(clock: MonotonicClock, everyMs: number) {
     this.#clock = clock
     this.#everyMs = everyMs
@@ -42,9 +50,9 @@ export class SaveSchedule {
   }
 
   /**
-   * Call it every few seconds.
+   * Checks whether the record should be saved now. Call it every few seconds.
    *
-   * @param changes any number that changes when the node writes
+   * @param changes any number that changes whenever the node writes
    */
   isDue(changes: number): boolean {
     const isWriting = changes !== this.#changes
@@ -53,6 +61,7 @@ export class SaveSchedule {
     return hasPassedMultipleOf(DISK_REST_MS, this.#clock, this.#savedMs)
   }
 
+  /** Records that a save has just happened, which restarts the interval. */
   noteSaved(): void {
     this.#savedMs = this.#clock.monotonicMs()
   }

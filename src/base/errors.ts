@@ -1,12 +1,14 @@
 /**
- * The only error type. Its `code` is a canonical gRPC code, so an error keeps its meaning from a
- * disk, through a peer and the gateway, to the exit code of a command. Where the code says too
- * little, programs look at its `reason`. The message is for people, and may change.
+ * Defines `DpsError`, the error type used throughout the project. Its `code` is a canonical gRPC
+ * status code, so an error keeps its meaning all the way from a disk, through a peer and the
+ * gateway, to a command's exit code. Where the code is not specific enough, programs check
+ * `reason`. The message is meant for humans and may change.
  */
 
 /**
- * All error codes: the canonical status codes of gRPC (https://grpc.io/docs/guides/status-codes/), without OK, UNKNOWN
- * and OUT_OF_RANGE. Each has its gRPC status number, HTTP status, errno name, S3 error code and exit code.
+ * Maps each error code to its gRPC status number, HTTP status, errno name, S3 error code and exit
+ * code. The codes are the canonical gRPC status codes (https://grpc.io/docs/guides/status-codes/),
+ * except OK, UNKNOWN and OUT_OF_RANGE.
  */
 export const ERROR_CODES = {
   CANCELLED: { grpc: 1, http: 499, errno: 'ECANCELED', s3: 'RequestTimeout', exit: 130 },
@@ -25,76 +27,124 @@ export const ERROR_CODES = {
   UNAUTHENTICATED: { grpc: 16, http: 401, errno: 'EACCES', s3: 'AccessDenied', exit: 12 },
 } as const
 
-/** The kind of a failure, as the name of a gRPC status code. See {@link ERROR_CODES}. */
+/** The category of a failure, given as the name of a gRPC status code. See {@link ERROR_CODES}. */
 export type ErrorCode = keyof typeof ERROR_CODES
 
 /**
- * All reasons. Their comments are the table in docs/reference/api.md. The API passes every reason on. A `local` reason describes the node that the caller uses, so it is not
- * accepted from a peer: if a peer stops, the caller need not wait for this node.
+ * All error reasons. The table in docs/reference/api.md is generated from their comments, and the
+ * API passes every reason on to its caller. A `local` reason describes the node that the caller is
+ * connected to, so it is not accepted from a peer: when a peer shuts down, the caller should not
+ * wait for this node to restart.
  */
 const ERROR_REASONS = {
-  /** Only from commands: the command needs a running node, and the data directory has none. */
+  /**
+   * The command requires a running node, but none is running on the data directory. Only commands
+   * report this reason.
+   */
   NODE_NOT_RUNNING: 'local',
-  /** Only from clients: the node refused the connection, or either side closed it, or a temporary peer has lost its peers. A call that was under way may have taken effect. */
+  /**
+   * The node refused the connection, either side closed it, or a temporary peer lost contact with
+   * its peers. A call that was in progress may have taken effect. Only clients report this reason.
+   */
   NODE_UNREACHABLE: 'local',
-  /** The node ended the call because it stops. Repeat the call when it is back. */
+  /** The node cancelled the call because it is shutting down. Retry once it is running again. */
   NODE_STOPPING: 'local',
-  /** The node can't or may not read this path of its machine. The caller can send the bytes. */
+  /**
+   * The node is unable or not allowed to read this path on its machine. The caller can upload the
+   * data instead.
+   */
   NEEDS_UPLOAD: 'local',
-  /** Data or a peer has another format than this program. It is not damaged, and nothing was changed. */
+  /**
+   * Stored data or a peer uses a different format version than this program. The data is not
+   * damaged, and nothing was changed.
+   */
   OTHER_FORMAT: 'any node',
-  /** A disk has no room for a write. The HTTP status is 507. Quotas and rate limits have the same code. */
+  /**
+   * A disk doesn't have enough free space for a write. The HTTP status is 507. Quotas and rate
+   * limits use the same error code.
+   */
   DISK_FULL: 'any node',
-  /** A disk has no room yet, and its node is making some. Nodes tell each other so, and repeat the call. */
+  /**
+   * A disk is full, but its node is freeing space. Nodes report this reason to each other and then
+   * retry the call.
+   */
   MAKING_ROOM: 'any node',
-  /** A disk has no room, because files can't move to the overflow vault now. The write can be repeated later. */
+  /**
+   * A disk is full because files can't be moved to the overflow vault right now. The write can be
+   * retried later.
+   */
   OVERFLOW_AWAY: 'any node',
-  /** The quota of a folder has no room for a change. */
+  /** The change would exceed a folder's quota. */
   QUOTA_EXCEEDED: 'any node',
-  /** The change would affect a folder that the caller may only read. Nothing was changed. */
+  /** The change would affect a folder that is read-only for the caller. Nothing was changed. */
   READ_ONLY_FOLDER: 'any node',
-  /** A write counted on stored bytes that were removed or rewritten meanwhile. It has changed nothing, and can be repeated. */
+  /**
+   * A write depended on stored data that has since been removed or rewritten. Nothing was changed,
+   * and the write can be retried.
+   */
   CONTENT_GONE: 'any node',
-  /** The store of a vault answers, but withholds an object or a part of a listing. Nothing is known to be damaged. */
+  /**
+   * A vault's storage is responding, but refuses to return an object or part of a listing. No data
+   * is known to be damaged.
+   */
   READ_REFUSED: 'any node',
-  /** A vault may have the data under a key that another cluster has added. Nothing is known to be damaged. */
+  /**
+   * The data may be in the vault, encrypted with a key that another cluster added. No data is known
+   * to be damaged.
+   */
   OTHER_KEY: 'any node',
-  /** A path begins with the name of a bucket that an S3 client has made, and no folder has that name. */
+  /**
+   * The path starts with the name of a bucket created by an S3 client, and there is no folder with
+   * that name.
+   */
   IS_BUCKET: 'any node',
-  /** A temporary peer can't serve a chunk, because the published file has been changed or removed. */
+  /**
+   * A temporary peer can't serve a chunk, because the published file has been changed or removed.
+   */
   SOURCE_CHANGED: 'any node',
-  /** The chunks of a file are intact, but its manifest states another hash for the whole file. */
+  /** A file's chunks are intact, but they don't match the whole-file hash in its manifest. */
   WRONG_FILE_HASH: 'any node',
 } as const
 
 /**
- * The exact cause of an error, for programs that must tell errors of the same code apart.
+ * The specific cause of an error, for programs that need to distinguish between errors with the
+ * same code.
  *
- * - NODE_NOT_RUNNING: the command needs a running node, and the data directory has none
+ * - NODE_NOT_RUNNING: the command requires a running node, but none is running on the data
+ *   directory
  * - NODE_UNREACHABLE: the node refused or closed the connection. The call may have taken effect
- * - NODE_STOPPING: the node ended the call because it stops
- * - NEEDS_UPLOAD: the node can't read this local path. Send the bytes instead
- * - OTHER_FORMAT: data or a peer has another format version. Nothing was changed
- * - DISK_FULL, QUOTA_EXCEEDED: a disk, or the quota of a folder, has no room
- * - READ_ONLY_FOLDER: the change would affect a folder that the caller may only read
- * - MAKING_ROOM: a disk has no room yet. Only nodes get this reason
- * - OVERFLOW_AWAY: a disk is full, and files can't move to the overflow vault now. Repeat the write later
- * - CONTENT_GONE: stored bytes that a write needed were removed meanwhile. Repeat the write
- * - READ_REFUSED: the store of a vault withholds an object or a part of a listing
- * - OTHER_KEY: a vault may have the data under a key that another cluster has added
- * - IS_BUCKET: the path `/photos` was given, and there is only the bucket `s3://photos`
- * - SOURCE_CHANGED: the file that a temporary peer serves has been changed or removed since it was published
- * - WRONG_FILE_HASH: the manifest of a file contradicts its chunks, so no peer can provide the file
+ * - NODE_STOPPING: the node cancelled the call because it is shutting down
+ * - NEEDS_UPLOAD: the node can't read this local path. Upload the data instead
+ * - OTHER_FORMAT: stored data or a peer uses a different format version. Nothing was changed
+ * - DISK_FULL, QUOTA_EXCEEDED: a disk is full, or a folder's quota would be exceeded
+ * - READ_ONLY_FOLDER: the change would affect a folder that is read-only for the caller
+ * - MAKING_ROOM: a disk is full, but its node is freeing space. Only other nodes receive this
+ *   reason
+ * - OVERFLOW_AWAY: a disk is full, and files can't be moved to the overflow vault right now. Retry
+ *   the write later
+ * - CONTENT_GONE: stored data that a write depended on has since been removed. Retry the write
+ * - READ_REFUSED: a vault's storage refuses to return an object or part of a listing
+ * - OTHER_KEY: the data may be in the vault, encrypted with a key that another cluster added
+ * - IS_BUCKET: the path `/photos` was given, but only the bucket `s3://photos` exists
+ * - SOURCE_CHANGED: the file that a temporary peer serves has been changed or removed since it was
+ *   published
+ * - WRONG_FILE_HASH: a file's manifest contradicts its chunks, so no peer can provide the file
  */
 export type ErrorReason = keyof typeof ERROR_REASONS
 
-/** Reads a reason from a message. Undefined if it is empty, or unknown because the sender is newer. */
+/**
+ * Parses an error reason received in a message. Returns undefined if the value is empty or unknown,
+ * as it can be when the sender runs a newer version.
+ */
 export function errorReasonOf(value: unknown): ErrorReason | undefined {
   const isKnown = typeof value === 'string' && Object.hasOwn(ERROR_REASONS, value)
   return isKnown ? (value as ErrorReason) : undefined
 }
 
-/** Like {@link errorReasonOf}, for an error that a peer has sent. */
+/**
+ * Parses an error reason received from a peer. Unlike {@link errorReasonOf}, it discards reasons
+ * that only apply to the local node.
+ */
 export function peerReasonOf(value: unknown): ErrorReason | undefined {
   const reason = errorReasonOf(value)
   return reason !== undefined && ERROR_REASONS[reason] !== 'local' ? reason : undefined
@@ -105,23 +155,27 @@ export interface DpsErrorOptions {
   cause?: unknown
   reason?: ErrorReason | undefined
   /**
-   * Tells the user how to go on, as an imperative: "start one with: dps-node". A command follows a
-   * colon. An option alone (": --force") belongs to the command that failed.
+   * Tells the user what to do next, in the imperative, for example "start one with: dps-node". A
+   * command must follow a colon. An option on its own (": --force") is meant to be added to the
+   * command that failed.
    */
   hint?: string
-  /** Exit code, if it differs from that in {@link ERROR_CODES} (10: no data directory, 11: data directory in use). */
+  /**
+   * Overrides the default exit code from {@link ERROR_CODES}, for example with 10 (no data
+   * directory) or 11 (data directory in use).
+   */
   exitCode?: number
 }
 
 /**
- * The error of nodes, clients and commands. Programs should compare `code` and `reason`. The message is for people, and
- * may change.
+ * The error type thrown by nodes, clients and commands. Programs should check `code` and `reason`,
+ * because the message is meant for humans and may change.
  */
 export class DpsError extends Error {
   readonly code: ErrorCode
-  /** Set only where the code says too little. */
+  /** The specific cause of the error. It is set only where `code` is not specific enough. */
   readonly reason?: ErrorReason
-  /** Tells the user how to go on, for example "start one with: dps-node". */
+  /** Tells the user what to do next, for example "start one with: dps-node". */
   readonly hint?: string
   /** The exit code of a command that fails with this error. */
   readonly exitCode: number
@@ -136,18 +190,22 @@ export class DpsError extends Error {
   }
 }
 
-/** A disk of this node has no room for a write. A peer's error has the same reason, but not this class. */
+/**
+ * Thrown when a local disk doesn't have enough free space for a write. The same error from a peer
+ * has the same `reason`, but is not an instance of this class.
+ */
 export class DiskFullError extends DpsError {
   constructor(message: string, options: DpsErrorOptions = {}) {
     super('RESOURCE_EXHAUSTED', message, { ...options, reason: 'DISK_FULL' })
   }
 }
 
+/** Checks whether `value` is one of the codes in {@link ERROR_CODES}. */
 export function isErrorCode(value: unknown): value is ErrorCode {
   return typeof value === 'string' && Object.hasOwn(ERROR_CODES, value)
 }
 
-/** The code of a gRPC status number; unknown numbers are INTERNAL. */
+/** Converts a gRPC status number to an error code. Unknown numbers map to INTERNAL. */
 export function errorCodeOfGrpc(status: number): ErrorCode {
   for (const [code, row] of Object.entries(ERROR_CODES)) {
     if (row.grpc === status) return code as ErrorCode
@@ -156,9 +214,9 @@ export function errorCodeOfGrpc(status: number): ErrorCode {
 }
 
 /**
- * Converts any thrown value. A `DpsError` is returned unchanged, aborts and timeouts become
- * CANCELLED and DEADLINE_EXCEEDED, system errors get the code of their errno, and everything else
- * becomes INTERNAL. The original is kept as the cause.
+ * Converts any thrown value to a `DpsError`. A `DpsError` is returned unchanged, aborts and
+ * timeouts become CANCELLED and DEADLINE_EXCEEDED, system errors are mapped by their errno, and
+ * everything else becomes INTERNAL. The original value is kept as the cause.
  */
 export function toDpsError(thrown: unknown): DpsError {
   if (thrown instanceof DpsError) return thrown
@@ -204,20 +262,29 @@ export function shellWord(word: string): string {
   return process.platform === 'win32' ? windowsWord(word) : posixWord(word)
 }
 
-/** {@link shellWord} for `sh`. The state machine uses it on all platforms, because replicas store its hints. */
+/**
+ * Quotes a word for `sh` if necessary. The state machine uses this instead of {@link shellWord} on
+ * every platform, because its hints are stored by all replicas.
+ */
 export function posixWord(word: string): string {
   const isPlain = /^[\p{L}\p{N}_@%+=:./~-]+$/u.test(word)
   return isPlain ? word : `'${word.replaceAll("'", "'\\''")}'`
 }
 
-/** {@link shellWord} for cmd and PowerShell. */
+/**
+ * Quotes a word for cmd and PowerShell if necessary. This is the Windows variant of
+ * {@link shellWord}.
+ */
 export function windowsWord(word: string): string {
   if (/^[\p{L}\p{N}_+:.\\/~-]+$/u.test(word)) return word
-  // cmd knows only double quotes, in which PowerShell would expand these characters.
+  // cmd only supports double quotes, but PowerShell would expand these characters inside them.
   return /["$`]/.test(word) ? `'${word.replaceAll("'", "''")}'` : `"${word}"`
 }
 
-/** Checks an invariant. If it is false, continuing could damage data. */
+/**
+ * Checks an invariant and throws an `AssertionError` if it doesn't hold, because continuing could
+ * corrupt data.
+ */
 export function assert(condition: unknown, message: string): asserts condition {
   if (!condition) throw new AssertionError(message)
 }
@@ -231,9 +298,9 @@ export class AssertionError extends Error {
 }
 
 /**
- * Puts a path before a message, unless the message contains it already.
+ * Prefixes a message with a path, unless the message already contains that path.
  *
- * @param shown the path as it is printed
+ * @param shown the form of the path to display
  */
 export function withPath(message: string, path: string, shown = path): string {
   return message.includes(path) ? message : `${shown}: ${message}`

@@ -1,8 +1,11 @@
-/** Passes events from a running operation (`push`) to one consumer (`for await`). */
+/** Streams events from a running operation (`push`) to a single consumer (`for await`). */
 import { childController } from './abort.js'
 import { DpsError } from './errors.js'
 
-/** A queue with back-pressure between a running operation (`push`) and one consumer (`for await`). */
+/**
+ * A queue with backpressure between a running operation (`push`) and a single consumer
+ * (`for await`).
+ */
 export class EventQueue<T> implements AsyncIterable<T> {
   readonly #waiting: T[] = []
   readonly #abandon: () => void
@@ -14,9 +17,10 @@ export class EventQueue<T> implements AsyncIterable<T> {
   #failure: { error: unknown } | undefined
 
   /**
-   * @param abandon called when the consumer stops before the end, so that the operation can stop
-   * too.
-   * @param highWater number of waiting events from which {@link push} makes the producer wait.
+   * Creates an empty queue.
+   * @param abandon called if the consumer stops early, so that the operation can stop too.
+   * @param highWater the number of queued events at which {@link push} starts making the producer
+   *   wait.
    */
   constructor(abandon: () => void, highWater = 1024) {
     this.#abandon = abandon
@@ -24,8 +28,8 @@ export class EventQueue<T> implements AsyncIterable<T> {
   }
 
   /**
-   * Adds an event. Returns a promise when the producer should wait until the consumer has caught
-   * up.
+   * Queues an event. If the queue is full, returns a promise that the producer should await until
+   * the consumer has caught up.
    */
   push(event: T): Promise<void> | undefined {
     if (this.#done) return undefined
@@ -35,24 +39,35 @@ export class EventQueue<T> implements AsyncIterable<T> {
     return new Promise((resolve) => this.#waitingProducers.push(resolve))
   }
 
-  /** From now on no producer has to wait, because the operation is about to end. */
+  /**
+   * Releases all waiting producers and disables backpressure. Call it when the operation is about
+   * to end.
+   */
   stopWaiting(): void {
     this.#isEnding = true
     for (const resolve of this.#waitingProducers.splice(0)) resolve()
   }
 
-  /** Ends the iteration after the events that are queued. Later events are dropped. */
+  /**
+   * Ends the iteration once the queued events have been consumed. Events pushed later are dropped.
+   */
   end(): void {
     this.#done = true
     this.#wake?.()
   }
 
-  /** Like {@link end}, but the iteration then throws the error. Only the first error counts. */
+  /**
+   * Closes the queue like {@link end}, but makes the iteration throw `error` after the queued
+   * events. Only the first error is kept.
+   */
   fail(error: unknown): void {
     this.#failure ??= { error }
     this.end()
   }
 
+  /**
+   * Yields the events in order until the queue is closed. Leaving the loop early calls `abandon`.
+   */
   async *[Symbol.asyncIterator](): AsyncIterator<T> {
     try {
       while (true) {
@@ -76,17 +91,20 @@ export class EventQueue<T> implements AsyncIterable<T> {
   }
 }
 
-/** Keeps track of running operations, so that `stop` can cancel them and wait for their end. */
+/** Tracks running operations so that `stop` can cancel them and wait for them to finish. */
 export class RunningOperations {
   readonly #stopping = new AbortController()
   readonly #works = new Set<Promise<unknown>>()
 
-  /** Aborted by {@link stop}. */
+  /** The signal that aborts when {@link stop} is called. */
   get signal(): AbortSignal {
     return this.#stopping.signal
   }
 
-  /** Lets {@link stop} wait for `work`. @returns `work` */
+  /**
+   * Registers `work` so that {@link stop} waits for it.
+   * @returns `work` itself
+   */
   track<T>(work: Promise<T>): Promise<T> {
     const ended = () => void this.#works.delete(settled)
     const settled = work.then(ended, ended)
@@ -94,7 +112,10 @@ export class RunningOperations {
     return work
   }
 
-  /** Runs and tracks `work` with a signal that aborts with `signal`, or when this part stops. */
+  /**
+   * Runs and tracks `work`, passing it a signal that aborts when either `signal` aborts or `stop`
+   * is called.
+   */
   async run<T>(
     signal: AbortSignal | undefined,
     work: (signal: AbortSignal) => Promise<T>,
@@ -112,7 +133,10 @@ export class RunningOperations {
     }
   }
 
-  /** Aborts the signal with UNAVAILABLE (reason NODE_STOPPING), and resolves when all tracked work has settled. */
+  /**
+   * Aborts the signal with UNAVAILABLE (reason NODE_STOPPING), and resolves when all tracked work
+   * has settled.
+   */
   async stop(): Promise<void> {
     this.#stopping.abort(
       new DpsError('UNAVAILABLE', 'the node is stopping', { reason: 'NODE_STOPPING' }),
@@ -122,9 +146,9 @@ export class RunningOperations {
 }
 
 /**
- * Runs `work` and yields the events that it pushes. The signal of the work is aborted when the
- * consumer stops, `signal` aborts or `running` stops. The iteration ends after the work has
- * settled, and throws its error if it failed.
+ * Runs `work` and yields the events that it pushes. The signal passed to `work` aborts when the
+ * consumer stops iterating, `signal` aborts or `running` is stopped. The iteration ends once `work`
+ * has settled, and rethrows its error if it failed.
  */
 export async function* streamEvents<T>(
   work: (push: EventQueue<T>['push'], signal: AbortSignal) => Promise<void>,
@@ -137,7 +161,8 @@ export async function* streamEvents<T>(
   )
   const working = running
     .run(controller.signal, (signal) => {
-      // The work may be waiting for a consumer that doesn't read. It must continue to notice its signal.
+      // The work may be blocked on a consumer that isn't reading. Unblock it so that it can notice
+      // the abort.
       if (signal.aborted) queue.stopWaiting()
       else signal.addEventListener('abort', () => queue.stopWaiting(), { once: true })
       return work((event) => queue.push(event), signal)
@@ -149,13 +174,16 @@ export async function* streamEvents<T>(
   try {
     yield* queue
   } finally {
-    // When the generator has returned, the work has ended as well.
+    // Guarantee that the work has finished by the time the generator returns.
     await working
     controller.dispose()
   }
 }
 
-/** Throttles `call`: the returned function calls it at most once in `intervalMs`, and drops the other calls. */
+/**
+ * Throttles `call`. The returned function invokes it at most once every `intervalMs` milliseconds
+ * and drops all other calls.
+ */
 export function everyMs(intervalMs: number, call: () => void): () => void {
   let last = Number.NEGATIVE_INFINITY
   return () => {

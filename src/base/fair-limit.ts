@@ -1,20 +1,37 @@
 /**
- * Shares a resource, for example memory, so that nobody can use it up. A party may have half of what the others leave:
- * the dynamic threshold of Choudhury and Hahne, "Dynamic Queue Length Thresholds for Shared-Memory Packet Switches" (1998).
+ * Shares a resource, such as memory, so that no single party can exhaust it. Each party may use
+ * half of what the others leave free. This is the dynamic threshold scheme from Choudhury and
+ * Hahne, "Dynamic Queue Length Thresholds for Shared-Memory Packet Switches" (1998).
  */
 import type { AbortOptions } from './abort.js'
 
-/** A user of a resource. Two parties are the same if their strings are equal. */
+/**
+ * A consumer of a shared resource. Parties are compared by their `name` and `member` strings, not
+ * by object identity.
+ */
 export interface Party {
-  /** A person, a program with a key of its own, or all strangers together. */
+  /**
+   * Identifies the party: a user, an application with its own key, or all untrusted peers as one
+   * group.
+   */
   readonly name: string
-  /** A link or an address. The members of one `name` divide its share by the same rule. Unique among all parties. */
+  /**
+   * Identifies a member of the party, such as a share link or a network address. Members split
+   * their party's share by the same rule that applies between parties. Must be unique across all
+   * parties.
+   */
   readonly member?: string
-  /** True for strangers and guests. All such parties together divide half of the resource by the same rule. */
+  /**
+   * True for untrusted peers and guests. All visitors together are limited to half of the resource,
+   * which they split by the same rule that applies between parties.
+   */
   readonly isVisitor?: boolean
 }
 
-/** The owner of the node. An eighth of each resource is kept for it, and it may have three quarters. */
+/**
+ * The party that represents the node's owner. One eighth of each resource is reserved for the
+ * owner, who may use up to three quarters.
+ */
 export const OWNER_PARTY: Party = { name: 'owner' }
 
 interface Waiter {
@@ -24,8 +41,8 @@ interface Waiter {
 }
 
 /**
- * Shares `total` units of a resource, for example bytes of memory, so that no party can use it up. All amounts have the
- * unit of `total`.
+ * Shares `total` units of a resource, such as bytes of memory, so that no single party can exhaust
+ * it. All amounts use the same unit as `total`.
  */
 export class FairLimit {
   readonly total: number
@@ -33,28 +50,37 @@ export class FairLimit {
   #usedByVisitors = 0
   readonly #byName = new Map<string, number>()
   readonly #byMember = new Map<string, number>()
-  /** By member or name. Each queue is served in order, and the queues take turns. */
+  /**
+   * Wait queues, keyed by member, or by name for a party without a member. Each queue is FIFO, and
+   * the queues are served round-robin.
+   */
   readonly #queues = new Map<string, Set<Waiter>>()
 
   constructor(total: number) {
     this.total = total
   }
 
+  /** The amount currently in use by all parties combined. */
   get used(): number {
     return this.#used
   }
 
-  /** The parties that wait in {@link acquire}. */
+  /** The parties that are currently waiting in {@link acquire}. */
   get waiting(): Party[] {
     return [...this.#queues.values()].map(([first]) => first!.party)
   }
 
-  /** The amount that the party's member has, or without a member that of its whole name. */
+  /**
+   * Returns the amount in use by the party's `member`, or by the whole party if no member is given.
+   */
   usedBy({ name, member }: Party): number {
     return (member === undefined ? this.#byName.get(name) : this.#byMember.get(member)) ?? 0
   }
 
-  /** Whether the party may have `amount` more. Always true for a name that has nothing, so that everybody gets a turn. */
+  /**
+   * Checks whether the party may take `amount` more. A party that currently holds nothing is always
+   * admitted, so that no party starves.
+   */
   fits(party: Party, amount: number): boolean {
     const used = this.#byName.get(party.name) ?? 0
     if (used === 0) return true
@@ -70,7 +96,10 @@ export class FairLimit {
     return own === 0 || own + amount <= (share - (used - own)) / 2
   }
 
-  /** Counts what the party has taken, whether it fits or not. A negative amount gives it back. */
+  /**
+   * Charges `amount` to the party, even if that exceeds its share. A negative amount releases the
+   * resource.
+   */
   add({ name, member, isVisitor }: Party, amount: number): void {
     this.#used += amount
     if (isVisitor) this.#usedByVisitors += amount
@@ -80,9 +109,11 @@ export class FairLimit {
   }
 
   /**
-   * Calls `enter` as soon as `amount` fits. `enter` must {@link add} it.
+   * Waits until `amount` fits within the party's share, and then calls `enter`, which must charge
+   * it with {@link add}.
    *
-   * @returns undefined if it fits at once, which saves the caller a turn. The promise rejects with the signal's reason
+   * @returns undefined if the amount fits immediately, which saves the caller an `await`. Otherwise
+   *   a promise, which rejects with the signal's reason on abort
    */
   acquire(waiter: Waiter, { signal }: AbortOptions = {}): Promise<void> | undefined {
     const { party, amount } = waiter
@@ -117,7 +148,7 @@ export class FairLimit {
       const [first] = queue
       if (!this.fits(first!.party, first!.amount)) continue
       first!.enter()
-      // To the end of the map, where this loop finds it again.
+      // Move the queue to the end of the map, where this loop will reach it again.
       if (this.#queues.delete(key)) this.#queues.set(key, queue)
     }
   }

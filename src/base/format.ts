@@ -1,21 +1,29 @@
-/** The one number of all that dps-node stores and sends. See docs/internals/formats.md#the-number-of-the-format. */
+/**
+ * Defines the single format version that covers everything dps-node stores and sends. See
+ * docs/internals/formats.md#the-number-of-the-format.
+ */
 import { join } from 'node:path'
 import { DpsError, shellWord } from './errors.js'
 import { MirroredFile } from './mirrored-file.js'
 
 /**
- * The format version of all stored and sent data. Format 6 is frozen: a program with a higher number must still read it,
- * and speak it with its neighbours. See docs/internals/hacking.md#changing-the-format.
+ * The format version of all stored and transmitted data. Format 6 is frozen: a build with a higher
+ * format version must still be able to read it and to use it with its peers. See
+ * docs/internals/hacking.md#changing-the-format.
  */
 export const FORMAT = 6
 
 /**
- * Counts the releases that have added something to the format, which earlier ones must neither ignore nor drop. It is the
- * number of `RELEASES` in `metadata/machine/feature-level.ts`. Stored data without a level has level 1.
+ * The feature level of this build. It increases with each release that adds something to the format
+ * that earlier releases must not ignore or drop, and equals the number of `RELEASES` in
+ * `metadata/machine/feature-level.ts`. Stored data that records no level has level 1.
  */
 export const FEATURE_LEVEL = 2
 
-/** The last commit that reads each format from before release 0.2.0. Format 0 is that of the builds from before the number. */
+/**
+ * Maps each format that predates release 0.2.0 to the last commit that can read it. Format 0 stands
+ * for builds from before formats were numbered.
+ */
 const LAST_COMMITS: Readonly<Record<number, string>> = {
   0: '5ca7d905',
   1: 'bb18ac4f',
@@ -25,34 +33,42 @@ const LAST_COMMITS: Readonly<Record<number, string>> = {
   5: 'ed4f82b0',
 }
 
-/** Defined by `scripts/build.mjs`. */
+/** The git commit of this build, injected by `scripts/build.mjs`. */
 declare const DPS_COMMIT: string | undefined
 
-/** Says which program wrote some data. Its JSON stays the same in all formats. */
+/**
+ * Identifies the format of stored data and the build that wrote it. Its JSON representation is the
+ * same in every format version.
+ */
 export interface FormatStamp {
   format: number
-  /** Hexadecimal digits, with `-dirty` if the sources had changes. Missing for a build without git. */
+  /**
+   * The git commit hash, suffixed with `-dirty` if there were uncommitted changes. Missing for
+   * builds made without git.
+   */
   commit?: string
-  /** The {@link FEATURE_LEVEL} that a program needs for the data. Missing for level 1. */
+  /** The minimum {@link FEATURE_LEVEL} that a build needs to use the data. Omitted for level 1. */
   level?: number
 }
 
-/** The stamp that this build writes. */
+/** The format stamp that this build writes. */
 export const OWN_STAMP: Readonly<FormatStamp> = {
   format: FORMAT,
   ...(typeof DPS_COMMIT === 'string' && { commit: DPS_COMMIT }),
 }
 
 /**
- * Reads the stamp from the text of a JSON object. Undefined if it has none, or is no JSON.
+ * Parses the format stamp from the text of a JSON object. Returns undefined if the text is not
+ * valid JSON or has no stamp.
  *
- * @param field the name of the number in this object
+ * @param field the name of the property that holds the format version
  */
 export function parseStamp(json: string, field = 'format'): FormatStamp | undefined {
   try {
     const { [field]: format, commit, level } = JSON.parse(json)
     if (!Number.isSafeInteger(format) || format < 0) return undefined
-    // Others may have written it, and a terminal shows it.
+    // Validate the commit, because it may come from an untrusted source and is printed to the
+    // terminal.
     const isCommit = typeof commit === 'string' && /^[0-9a-f]{7,40}(-dirty)?$/.test(commit)
     return { format, ...(isCommit && { commit }), ...(Number.isSafeInteger(level) && { level }) }
   } catch {
@@ -61,25 +77,31 @@ export function parseStamp(json: string, field = 'format'): FormatStamp | undefi
 }
 
 /**
- * The id of a libp2p protocol, like `/dps/raft/6.0.0`. It contains the format, so only peers of one format share it.
+ * Returns a libp2p protocol ID such as `/dps/raft/6.0.0`. The ID includes the format version, so
+ * only peers with the same format can negotiate the protocol.
  */
 export function protocolId(name: string, format = FORMAT): string {
   return `/dps/${name}/${format}.0.0`
 }
 
-/** What to do with a build of an earlier format. */
+/**
+ * Describes how the user can recover data in an older format, using a build that still reads it.
+ */
 interface WayOut {
-  /** An imperative: "copy its files out". */
+  /** What the user should do, in the imperative, for example "copy its files out". */
   goal: string
-  /** The arguments of dps-node that do it, quoted for a shell. */
+  /** The dps-node arguments that accomplish the goal, quoted for a shell. */
   args: string
 }
 
 /**
- * The error for data of another format: FAILED_PRECONDITION with the reason OTHER_FORMAT. The caller has changed nothing.
+ * Creates the error for data in an unsupported format: FAILED_PRECONDITION with the reason
+ * OTHER_FORMAT. The message states that nothing was changed, so the caller must not have modified
+ * the data.
  *
- * @param subject for example "the vault at /mnt/usb"
- * @param wayOut for an earlier format. A text is a hint that needs no other build
+ * @param subject describes the data, for example "the vault at /mnt/usb"
+ * @param wayOut how to recover data in an older format. A string is used as the hint unchanged, for
+ *   remedies that need no older build
  */
 export function otherFormat(
   subject: string,
@@ -106,7 +128,10 @@ function hintFor(format: number, wayOut: WayOut | string): string {
   ].join(' ')
 }
 
-/** The error for data of a higher {@link FEATURE_LEVEL}, with the code and reason of {@link otherFormat}. Undefined for other data. */
+/**
+ * Returns an error if `level` is higher than this build's {@link FEATURE_LEVEL}, and undefined
+ * otherwise. The error has the same code and reason as {@link otherFormat}.
+ */
 export function newerData(subject: string, level = 1): DpsError | undefined {
   if (level <= FEATURE_LEVEL) return undefined
   return new DpsError(
@@ -116,27 +141,31 @@ export function newerData(subject: string, level = 1): DpsError | undefined {
   )
 }
 
-/** @throws the error of {@link newerData} */
+/**
+ * Checks that this build supports the feature level of stored data.
+ * @throws the error from {@link newerData} if `level` is too high
+ */
 export function refuseNewerData(subject: string, level: number | undefined): void {
   const error = newerData(subject, level)
   if (error !== undefined) throw error
 }
 
-/** Returns the `version.json` of a data directory. */
+/** Returns a handle to the `version.json` file of a data directory. */
 export function versionFileOf(dataDir: string): MirroredFile<FormatStamp> {
   return new MirroredFile(join(dataDir, 'version.json'), (bytes) => {
     const text = bytes.toString()
-    // Builds from before the number wrote `{"format":1}`.
+    // Builds from before formats were numbered wrote `{"format":1}`.
     return parseStamp(text, 'dataFormat') ?? (parseStamp(text) && { format: 0 })
   })
 }
 
 /**
- * Checks the format in a data directory's `version.json`.
+ * Checks that this build supports the format recorded in a data directory's `version.json`.
  *
- * @param stamp undefined if the file is missing or corrupt, which passes
+ * @param stamp the parsed file, or undefined if it is missing or corrupt, in which case the check
+ *   passes
  * @returns the feature level of the directory
- * @throws the error of {@link otherFormat}
+ * @throws the error from {@link otherFormat}
  */
 export function checkVersionFile(
   stamp: FormatStamp | undefined,

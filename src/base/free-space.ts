@@ -1,10 +1,14 @@
-/** Stands for "not known, and probably much", as in rclone and JuiceFS: 1 PiB. */
+/**
+ * Placeholder for free space that is unknown but probably large: 1 PiB, as in rclone and JuiceFS.
+ */
 export const UNKNOWN_FREE_BYTES = 2 ** 50
 
 /**
- * The free space for protocols that can only tell a number, and whose clients refuse a file that seems too large.
+ * Returns the free space to report over protocols that can't express "unknown", and whose clients
+ * refuse to write a file that appears too large.
  *
- * @param overflows whether files move to a vault when the disks fill. No S3 store tells its room
+ * @param overflows whether files move to a vault when the disks fill up. The real free space is
+ *   then unknown, because S3 stores don't report it
  */
 export function shownFreeBytes(usableBytes: number, overflows: boolean): number {
   return overflows ? Math.max(usableBytes, UNKNOWN_FREE_BYTES) : usableBytes

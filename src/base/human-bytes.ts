@@ -1,8 +1,11 @@
-/** Sizes as people read them, in the output of commands and in messages of the node. */
+/** Formats byte sizes for display in command output and node messages. */
 
 const UNITS = ['KiB', 'MiB', 'GiB', 'TiB', 'PiB']
 
-/** For example `512 B` or `1.5 MiB`, with about three digits. */
+/**
+ * Formats a size in binary units with about three significant digits, for example `512 B` or
+ * `1.5 MiB`.
+ */
 export function humanBytes(bytes: number): string {
   if (bytes < 1024) return `${Math.round(bytes)} B`
   let value = bytes

@@ -1,2 +1,5 @@
-/** The name of the file that lists what sync and publish leave out. `IgnorePatterns` reads it. */
+/**
+ * Name of the file that lists the paths that sync and publish should exclude. It is parsed by
+ * `IgnorePatterns`.
+ */
 export const IGNORE_FILE = '.dpsignore'

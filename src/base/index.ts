@@ -1,11 +1,13 @@
 /**
- * The basis of all other modules: errors, lifecycle, cancellation, clocks, randomness, queues, batches, concurrency and
- * rate limits, streams, background workers, the memory budget, checksums, durable small files, commands in hints, and
- * the format version.
+ * The foundation that all other modules build on: errors, lifecycle, cancellation, clocks,
+ * randomness, queues, batching, concurrency and rate limits, streams, background workers, the
+ * memory budget, checksums, durable small files, commands in hints, and the format version.
  *
- * Goals: one error type with one table of codes; cancellation through all layers; time and
- * randomness that can be replaced in tests.
- * Non-goals: helpers. A function that only one module needs belongs in that module.
+ * Goals: one error type with one table of codes, cancellation through all layers, and time and
+ * randomness that tests can replace.
+ *
+ * Non-goals: a collection of general helpers. A function that only one module needs belongs in that
+ * module.
  */
 export * from './abort.js'
 export * from './bandwidth.js'

@@ -1,8 +1,8 @@
 /**
- * Starts and stops the parts of a node. Parts start in the order given, lower layers first; the
- * parts of one group are independent and start at the same time. They stop in reverse order. If a
- * part fails to start, those already started are stopped. If a part fails to stop, the others are
- * stopped all the same.
+ * Starts and stops the parts of a node. Parts start in the given order, lower layers first, and
+ * stop in reverse order. The parts within a group are independent and start concurrently. If a part
+ * fails to start, the parts that have already started are stopped. If a part fails to stop, the
+ * remaining parts are still stopped.
  */
 import { withDeadline } from './deadline.js'
 
@@ -13,23 +13,32 @@ export interface Startable {
 
 /** A component of a node that a {@link Lifecycle} starts and stops. */
 export interface Part extends Partial<Startable> {
-  /** The part's `service_id` in logs, status and errors. */
+  /** Identifies the part in logs, status output and errors, where it appears as `service_id`. */
   readonly serviceId: string
 }
 
-/** Starts parts in order, and stops them in reverse order. The parts of an inner array start at the same time. */
+/**
+ * Starts parts in order and stops them in reverse order. Parts grouped in a nested array start
+ * concurrently.
+ */
 export class Lifecycle {
   readonly #parts: readonly (Part | readonly Part[])[]
   readonly #stopTimeoutMs: number
   readonly #started: Part[] = []
 
-  /** @param stopTimeoutMs time for one part to stop, after which the next one is stopped */
+  /**
+   * Creates a lifecycle without starting any parts.
+   * @param stopTimeoutMs how long to wait for each part to stop before moving on to the next
+   */
   constructor(parts: readonly (Part | readonly Part[])[], stopTimeoutMs = 10_000) {
     this.#parts = parts
     this.#stopTimeoutMs = stopTimeoutMs
   }
 
-  /** Rejects with the error of the part that failed, after stopping everything that had started. */
+  /**
+   * Starts all parts. If one fails, stops the parts that have already started and rejects with that
+   * part's error.
+   */
   async start(): Promise<void> {
     for (const group of this.#parts) {
       const parts = 'serviceId' in group ? [group] : group

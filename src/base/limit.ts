@@ -1,4 +1,7 @@
-/** Runs at most `max` tasks at the same time. Further tasks wait and start in order. */
+/**
+ * A concurrency limiter that runs at most `max` tasks at a time. Additional tasks wait and start in
+ * FIFO order.
+ */
 export class Limit {
   readonly #max: number
   readonly #waiting: (() => void)[] = []
@@ -8,6 +11,7 @@ export class Limit {
     this.#max = max
   }
 
+  /** Runs `work` as soon as a slot is free and returns its result. */
   async run<T>(work: () => Promise<T>): Promise<T> {
     if (this.#running >= this.#max)
       await new Promise<void>((resolve) => this.#waiting.push(resolve))
@@ -15,7 +19,7 @@ export class Limit {
     try {
       return await work()
     } finally {
-      // Passes the slot directly to the next waiting task, so that a new one can't overtake it.
+      // Hand the slot directly to the next waiting task, so that a new task can't jump the queue.
       const next = this.#waiting.shift()
       if (next === undefined) this.#running--
       else next()
@@ -23,7 +27,10 @@ export class Limit {
   }
 }
 
-/** Runs the work for all items, `max` at a time. Rejects with the first error when all have ended. */
+/**
+ * Runs `work` for every item, at most `max` at a time. Waits for all calls to settle, and then
+ * rejects with the error of the first failed item, if any.
+ */
 export async function forEachConcurrently<T>(
   max: number,
   items: readonly T[],

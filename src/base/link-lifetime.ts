@@ -1,2 +1,2 @@
-/** For how long a link for guests works if nobody says otherwise, in the terminal and in the web app. */
+/** Default lifetime of a share link, in days. Used by both the CLI and the web app. */
 export const LINK_DAYS = 30

@@ -1,4 +1,7 @@
-/** The smallest number of voters such that any two sets of this size share a voter: 2 of 3, 3 of 4. */
+/**
+ * Returns the quorum size for the given number of voters, for example 2 of 3, or 3 of 4. It is the
+ * smallest size at which any two quorums overlap.
+ */
 export function majorityOf(voters: number): number {
   return Math.floor(voters / 2) + 1
 }

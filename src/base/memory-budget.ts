@@ -1,103 +1,137 @@
 /**
- * Divides the memory of a node among its caches and buffers. The budget belongs to the process, as the limits of the
- * system do. See docs/decisions/0110-memory-budget.md.
+ * Divides a node's memory among its caches and buffers. The budget is process-wide, like the
+ * operating system's limits. See docs/decisions/0110-memory-budget.md.
  */
 import { totalmem } from 'node:os'
 import { cgroupMemory } from './cgroup-memory.js'
 
 const MIB = 2 ** 20
 
-/** The smallest memory budget. A lower one is raised to this. */
+/** Minimum memory budget, in bytes. Lower settings are raised to this value. */
 export const MEMORY_BYTES_MIN = 256_000_000
-/** Below this budget, the program itself takes a large part of it. */
+/**
+ * Budget, in bytes, below which memory counts as tight, because the program itself uses a large
+ * part of it.
+ */
 const TIGHT_BYTES = 400_000_000
-/** From this budget on, caches and buffers have their full size. Only the shares of the API grow further. */
+/**
+ * Budget, in bytes, at which caches and buffers reach their full size. Only the API's shares keep
+ * growing beyond it.
+ */
 const AMPLE_BYTES = 1536 * MIB
 
-/** The parts of the gateway's `MemoryBudget`. The smallest leave one person room for a listing beside a download. */
+/**
+ * The shares that make up the gateway's `MemoryBudget`. The minimums are enough for one user to
+ * list a folder during a download.
+ */
 const API_SHARES = {
   calls: [10, 160],
   requests: [32, 192],
   answers: [32, 128],
 } as const
 
-/** MiB with the smallest budget, and with an ample one. The rest is for the program, its objects and their garbage. */
+/**
+ * Size of each cache or buffer in MiB, as a pair: at the minimum budget and at `AMPLE_BYTES`. The
+ * rest of the budget is left for the program's code, objects and garbage.
+ */
 const SHARES = {
   ...API_SHARES,
-  /** One of the two halves of V8's young generation. A larger one means fewer collections. */
+  /**
+   * One of the two semi-spaces of V8's young generation. A larger size means fewer garbage
+   * collections.
+   */
   semiSpace: [2, 8],
-  /** New bytes of all open files. */
+  /** Buffered writes of all open files. */
   openFiles: [16, 128],
-  /** Chunks that all handles have read ahead, or read last. */
+  /** Chunks that open file handles have read ahead or read most recently. */
   handles: [8, 64],
-  /** Chunks of all writes on their way to other nodes. */
+  /** Chunks that are in flight to other nodes, across all writes. */
   copies: [16, 32],
-  /** One pool of slabs. Each kind of transfer has its own. */
+  /** A single slab pool. Each kind of transfer has its own pool. */
   slabPool: [8, 32],
-  /** LevelDB's write buffer for the chunks of one disk. While it is written to a table, a second one fills. */
+  /**
+   * LevelDB's write buffer for the chunks of one disk. A second buffer fills while the first is
+   * being flushed to a table.
+   */
   chunkWrites: [4, 32],
-  /** The write buffer of the replicated state, and that of the Raft log. */
+  /** The write buffer of the replicated state. The Raft log has another of the same size. */
   metadataWrites: [2, 8],
-  /** LevelDB's cache for the replicated state. */
+  /** LevelDB's block cache for the replicated state. */
   stateBlocks: [2, 32],
-  /** Decoded records of the replicated state. */
+  /** The cache of decoded records from the replicated state. */
   stateRecords: [2, 8],
-  /** LevelDB's cache for the chunk index of one disk. */
+  /** LevelDB's block cache for the chunk index of one disk. */
   indexBlocks: [1, 8],
-  /** Its write buffer. */
+  /** LevelDB's write buffer for the chunk index of one disk. */
   indexWrites: [4, 16],
-  /** The write buffer of `meta/`, which counts the references. */
+  /** The write buffer of the `meta/` database, which holds the reference counts. */
   referenceWrites: [4, 8],
-  /** The write buffer for the index of the history's pages. */
+  /** The write buffer for the index of history pages. */
   historyWrites: [2, 12],
-  /** LevelDB's cache for the local index of one vault, and the same again for its write buffer. */
+  /** LevelDB's block cache for the local index of one vault. Its write buffer has the same size. */
   vaultIndex: [1, 4],
 } as const
 
-/** Up to this size, a disk gets the smallest write buffers, ballast and reserve. From the next one on, it gets the largest. */
+/**
+ * Disk size, in bytes, up to which a disk gets the smallest write buffers, ballast and reserve.
+ * They reach their maximum at `AMPLE_DISK_BYTES`.
+ */
 const SMALL_DISK_BYTES = 1024 * MIB
 const AMPLE_DISK_BYTES = 16 * 1024 * MIB
 
 let budgetBytes = AMPLE_BYTES
 let dataDiskBytes = AMPLE_DISK_BYTES
 
-/** How much a disk of this size can spare: from 0 for a small one to 1 for a large one. */
+/**
+ * Returns a factor for sizing a disk's buffers and reserves. It rises linearly from 0 for a small
+ * disk to 1 for a large one.
+ */
 export function diskScale(diskBytes: number): number {
   const part = (diskBytes - SMALL_DISK_BYTES) / (AMPLE_DISK_BYTES - SMALL_DISK_BYTES)
   return Math.max(0, Math.min(1, part))
 }
 
-/** Sets the size of the disk that has the data directory. It limits the write buffers that are created from now on. */
+/**
+ * Records the size of the disk that holds the data directory. It limits the size of write buffers
+ * created afterwards.
+ */
 export function setDataDiskSize(bytes: number): void {
   dataDiskBytes = bytes
 }
 
 /**
- * Sets the budget for the caches and buffers that are created from now on.
+ * Sets the memory budget for caches and buffers created afterwards.
  *
- * @param bytes 0: half of the machine's memory, but at most 1.5 GiB and the limit of the container or service
+ * @param bytes the budget, or 0 to use half of the machine's memory, capped at 1.5 GiB and at the
+ *   limit of the container or service
  */
 export function setMemoryBudget(bytes: number): void {
-  // Node.js also knows the limits of other systems, and cgroups that are mounted elsewhere.
+  // Also ask Node.js, which knows about limits on other platforms and about cgroups that are
+  // mounted elsewhere.
   const limitBytes = Math.min(cgroupMemory().limitBytes, process.constrainedMemory() || Infinity)
   const automatic = Math.min(AMPLE_BYTES, totalmem() / 2, limitBytes)
   budgetBytes = Math.max(MEMORY_BYTES_MIN, bytes || automatic)
 }
 
-/** The budget that is in effect, in bytes. */
+/** Returns the current memory budget in bytes. */
 export function memoryBudget(): number {
   return budgetBytes
 }
 
-/** Whether the budget is so small that jobs should give up threads and concurrency to save memory. */
+/**
+ * Checks whether the budget is so small that jobs should use fewer threads and less concurrency to
+ * save memory.
+ */
 export function isMemoryTight(): boolean {
   return budgetBytes < TIGHT_BYTES
 }
 
 /**
- * The bytes that one cache or buffer may use. Always whole MiB.
+ * Returns the number of bytes that the given cache or buffer may use, rounded down to whole MiB.
  *
- * @param diskBytes limits a write buffer, which is also a log file on that disk. @default that of the data directory
+ * @param diskBytes the size of the disk that a write buffer belongs to. It limits the buffer, whose
+ *   contents are also kept in a log file on that disk.
+ * @default that of the data directory
  */
 export function memoryFor(share: keyof typeof SHARES, diskBytes = dataDiskBytes): number {
   const [least, ample] = SHARES[share]

@@ -1,15 +1,18 @@
-/** Helps codecs with the classes that are generated from `protos/`. */
+/** Helpers for codecs that use the protobuf classes generated from `protos/`. */
 import { DpsError } from './errors.js'
 
-/** Casts bytes for the generated classes, whose types don't accept shared memory. Doesn't copy them. */
+/**
+ * Casts `bytes`, without copying, to the type that the generated protobuf classes expect, because
+ * their types don't accept shared memory.
+ */
 export function wireBytes(bytes: Uint8Array): Uint8Array<ArrayBuffer> {
   return bytes as Uint8Array<ArrayBuffer>
 }
 
 /**
- * Decodes a message from another program.
+ * Decodes a message received from another process.
  *
- * @param what the kind of message, for the error
+ * @param what the kind of message, used in the error text
  * @throws INVALID_ARGUMENT if `decode` fails
  */
 export function decodeMessage<T>(what: string, decode: () => T): T {
@@ -20,7 +23,10 @@ export function decodeMessage<T>(what: string, decode: () => T): T {
   }
 }
 
-/** Decodes a stored record, so a failure means that it is damaged. @throws DATA_LOSS */
+/**
+ * Decodes a stored record, treating any failure as corruption.
+ * @throws DATA_LOSS if `decode` fails
+ */
 export function decodeStored<T>(what: string, decode: () => T): T {
   try {
     return decode()

@@ -1,34 +1,42 @@
 /**
- * Small files that have a checksummed second copy, so that one bad sector can't take them away. See
+ * Stores small files with a checksummed second copy, so that they survive a bad sector. See
  * docs/decisions/0161-small-files-have-a-copy.md.
  */
-// Not `node:fs/promises` or `node:crypto`: every command loads this module, and most need neither.
+// Avoid importing `node:fs/promises` or `node:crypto`: every command loads this module, and most
+// need neither.
 import { existsSync, promises as fs, readFileSync, rmSync } from 'node:fs'
 import { DpsError, shellWord } from './errors.js'
 import { writeFileDurably } from './write-file.js'
 
-/** The first line of a copy: the SHA-256 of the content in hexadecimal, and a newline. */
+/**
+ * Length, in bytes, of the header line of a copy: the hexadecimal SHA-256 of the content, followed
+ * by a newline.
+ */
 const HEADER_BYTES = 65
 
 /**
- * A valid file that has the length of its copy, and differs from it in at least this many bytes, was replaced on
- * purpose. A new id, token or key changes more bytes, and corruption of that size practically never parses.
+ * Minimum number of bytes in which a valid file must differ from its copy of the same length to
+ * count as deliberately replaced rather than corrupt. A new ID, token or key changes more bytes
+ * than this, and corruption on that scale almost never parses.
  */
 const REPLACED_BYTES_MIN = 20
 
-/** Errors that say nothing about the state of the file. */
+/** Error codes that don't indicate a problem with the file's contents. */
 const NOT_CORRUPTION = ['EACCES', 'EPERM', 'EMFILE', 'ENFILE', 'ENOMEM']
 
-/** Whether a failed read means that the file exists but is corrupt. File systems use EIO, EBADMSG and other codes. */
+/**
+ * Checks whether a read error means that the file exists but is corrupt. File systems report
+ * corruption as EIO, EBADMSG and various other codes.
+ */
 export function isCorruptionError(error: unknown): boolean {
   const { code } = error as NodeJS.ErrnoException
   return code !== undefined && !isMissing(error) && !NOT_CORRUPTION.includes(code)
 }
 
-/** Returns a shell command that replaces the content of a file by one line, for use in a hint. */
+/** Returns a shell command that overwrites a file with a single line, for use in a hint. */
 export function writeCommand(path: string, line: string): string {
   if (process.platform !== 'win32') return `echo ${shellWord(line)} > ${shellWord(path)}`
-  // The redirection of PowerShell would write UTF-16.
+  // PowerShell's `>` redirection would write UTF-16.
   return `Set-Content ${shellWord(path)} ${shellWord(line)}`
 }
 
@@ -36,75 +44,93 @@ type Stored = Buffer | 'missing' | 'unreadable'
 
 /** The result of reading a {@link MirroredFile}. */
 export interface MirroredContent<T> {
-  /** Undefined if neither the file nor its copy is usable. */
+  /** The parsed content, or undefined if neither the file nor its copy is usable. */
   value: T | undefined
-  /** True if there is no value, although the file or its copy exists. */
+  /** True if the file or its copy exists, but neither is usable. */
   isCorrupt: boolean
   /**
-   * Rewrites the file or its copy, if one of them doesn't have the value. Only the process that has locked the data
-   * directory may call it. It never fails, because a full or read-only disk still has the one good file.
+   * Rewrites the file or its copy if either doesn't match `value`. Only the process that holds the
+   * data directory's lock may call this. It never fails, because the good file remains usable even
+   * on a full or read-only disk.
    *
-   * @param options.createsFiles pass false while polling: a missing file may mean that another process is deleting both
-   * @returns a warning for the log, if one of the two was corrupt
+   * @param options.createsFiles whether to recreate a missing file. Pass false while polling,
+   *   because another process may be in the middle of deleting both files
+   * @returns a warning to log if either file was corrupt
    */
   repair(options?: { createsFiles?: boolean }): Promise<string | undefined>
 }
 
 /**
- * A small file and its copy, `<path>.copy`, both with mode 0600. The copy has the SHA-256 of the content in its first
- * line, and then the content. The file itself has no checksum, because release 0.2.0 must still be able to read it.
+ * A small file that is stored together with a copy, `<path>.copy`, both with mode 0600. The copy
+ * consists of a line with the SHA-256 of the content, followed by the content. The file itself has
+ * no checksum, because release 0.2.0 must still be able to read it.
  */
 export class MirroredFile<T> {
   readonly path: string
   readonly copyPath: string
   readonly #parse: (bytes: Buffer) => T | undefined
 
-  /** @param parse returns undefined or throws if the content is invalid */
+  /**
+   * Creates a handle without accessing the disk.
+   * @param parse parses the content. It returns undefined or throws if the content is invalid
+   */
   constructor(path: string, parse: (bytes: Buffer) => T | undefined) {
     this.path = path
     this.copyPath = `${path}.copy`
     this.#parse = parse
   }
 
-  /** Whether the file or its copy exists. */
+  /** Checks whether the file or its copy exists. */
   exists(): boolean {
     return existsSync(this.path) || existsSync(this.copyPath)
   }
 
-  /** Reads the content without changing anything. @throws errors that are not corruption, such as EACCES */
+  /**
+   * Reads the content from the file, or from its copy if the file is corrupt or missing. Doesn't
+   * modify either.
+   * @throws read errors that don't indicate corruption, such as EACCES
+   */
   async read(): Promise<MirroredContent<T>> {
     const primary = await fs.readFile(this.path).catch(failedRead)
     return this.#choose(primary, await fs.readFile(this.copyPath).catch(failedCopyRead))
   }
 
-  /** The synchronous form of {@link read}. */
+  /** Synchronous version of {@link read}. */
   readSync(): MirroredContent<T> {
     return this.#choose(readOr(this.path, failedRead), readOr(this.copyPath, failedCopyRead))
   }
 
   /**
-   * Replaces the content durably. After a crash between the two writes, a reader gets the old or the new content.
-   * The file is written first, because a copy without its file would be reported as corruption.
+   * Durably replaces the content of the file and its copy. After a crash between the two writes, a
+   * reader sees either the old or the new content. The file is written first, because a copy
+   * without its file would be reported as corruption.
    */
   async write(content: string | Uint8Array): Promise<void> {
     const bytes = Buffer.from(content)
     await writeFileDurably(this.path, bytes)
-    // An outdated copy could overrule the file. The next repair creates a new one.
+    // Delete a stale copy, because it could take precedence over the file. The next repair
+    // recreates it.
     await this.#writeCopy(bytes).catch(() => fs.rm(this.copyPath, { force: true }))
   }
 
-  /** Deletes the copy first, because it would otherwise bring the file back after a crash. */
+  /**
+   * Deletes the file and its copy. The copy is deleted first, because otherwise it could resurrect
+   * the file after a crash.
+   */
   remove(): void {
     rmSync(this.copyPath, { force: true })
     rmSync(this.path, { force: true })
   }
 
-  /** Returns the DATA_LOSS error for a file whose content {@link MirroredContent.isCorrupt}. */
+  /** Creates the DATA_LOSS error to throw when {@link MirroredContent.isCorrupt} is true. */
   corruptError(hint: string): DpsError {
     return new DpsError('DATA_LOSS', `${this.path} is corrupt, and has no intact copy`, { hint })
   }
 
-  /** Returns a shell command that renames the file and its copy, so that they count as missing. */
+  /**
+   * Returns a shell command that moves the file and its copy aside, so that they are treated as
+   * missing.
+   */
   setAsideCommand(): string {
     const move = process.platform === 'win32' ? 'move' : 'mv'
     return [this.copyPath, this.path]
@@ -115,7 +141,7 @@ export class MirroredFile<T> {
 
   #choose(primary: Stored, copy: Stored): MirroredContent<T> {
     const own = this.#valid(primary)
-    // Hashing is left to `repair` if the two are equal, which keeps the start of commands fast.
+    // If the two are identical, defer hashing to `repair`, which keeps command startup fast.
     const isEqual = typeof copy !== 'string' && own?.bytes.equals(copy.subarray(HEADER_BYTES))
     const saved = isEqual ? undefined : this.#valid(verifiedContent(copy))
     const usesCopy = saved !== undefined && !(own && isDeliberateChange(own.bytes, saved.bytes))
@@ -157,8 +183,9 @@ export class MirroredFile<T> {
 }
 
 /**
- * Whether a valid file that differs from its intact copy was rewritten by release 0.2.0 or by a person. Corruption
- * that still parses has either truncated the file or changed a few bytes in place.
+ * Checks whether a valid file that differs from its intact copy was rewritten on purpose, by
+ * release 0.2.0 or by the user. Corruption that still parses either truncates the file or changes a
+ * few bytes in place.
  */
 function isDeliberateChange(file: Buffer, saved: Buffer): boolean {
   if (file.length !== saved.length) return !file.equals(saved.subarray(0, file.length))
@@ -170,7 +197,10 @@ function headerOf(content: Buffer): Buffer {
   return Buffer.from(`${createHash('sha256').update(content).digest('hex')}\n`)
 }
 
-/** Returns the content of a copy, or undefined unless its checksum is right. */
+/**
+ * Returns the content stored in a copy, or undefined if the copy is unavailable or fails its
+ * checksum.
+ */
 function verifiedContent(copy: Stored): Buffer | undefined {
   if (typeof copy === 'string') return undefined
   const content = copy.subarray(HEADER_BYTES)
@@ -191,7 +221,10 @@ function failedRead(error: unknown): Stored {
   throw error
 }
 
-/** A copy that belongs to root, after one start with `sudo`, must not block the owner of the file. */
+/**
+ * Classifies an error from reading the copy. EACCES counts as unreadable instead of being thrown,
+ * because a root-owned copy left by a start with `sudo` must not lock out the file's owner.
+ */
 function failedCopyRead(error: unknown): Stored {
   return (error as NodeJS.ErrnoException).code === 'EACCES' ? 'unreadable' : failedRead(error)
 }

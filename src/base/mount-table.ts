@@ -1,21 +1,22 @@
-/** Parses Linux's table of mounts. */
+/** Parses the Linux mount table. */
 
 export interface MountEntry {
   /** The absolute path of the mount point. */
   point: string
-  /** For example `ext4` or `fuse.dps`. */
+  /** The file system type, for example `ext4` or `fuse.dps`. */
   type: string
-  /** The device, or whatever else the file system names. */
+  /** The mount source: a device path or a string specific to the file system. */
   source: string
   isReadOnly: boolean
-  /** The options of the file system itself, such as `lowerdir=/a:/b`. */
+  /** The superblock options of the file system, such as `lowerdir=/a:/b`. */
   superOptions: string[]
 }
 
 /**
- * Returns the mounts in their order, in which a later one covers an earlier one at the same point.
+ * Parses the mount table and returns its entries in order. A later mount hides an earlier one at
+ * the same mount point.
  *
- * @param table the content of `/proc/self/mountinfo`; see proc_pid_mountinfo(5)
+ * @param table the contents of `/proc/self/mountinfo`; see proc_pid_mountinfo(5)
  */
 export function parseMountTable(table: string): MountEntry[] {
   return table.split('\n').flatMap((line) => {
@@ -34,7 +35,9 @@ export function parseMountTable(table: string): MountEntry[] {
   })
 }
 
-/** The table writes spaces and line ends as octal numbers. */
+/**
+ * Decodes the octal escapes that the mount table uses for characters such as spaces and newlines.
+ */
 function unescaped(text: string): string {
   return text.replace(/\\(\d{3})/g, (_, digits) => String.fromCharCode(Number.parseInt(digits, 8)))
 }

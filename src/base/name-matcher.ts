@@ -1,44 +1,60 @@
 /**
- * Decides which names a search finds, in the node and in the web app.
+ * Matches file names against search queries. Shared by the node and the web app.
  *
- * Glob libraries translate patterns to regular expressions, which backtrack. This one tracks all positions in the name at
- * once (Thompson's simulation), so its time is at most proportional to the two lengths multiplied.
+ * Glob libraries translate patterns into regular expressions, which backtrack. This matcher instead
+ * tracks all possible positions in the name at once (Thompson's NFA simulation), so its running
+ * time is bounded by the product of the pattern length and the name length.
  */
 
-/** Largest length of a search text. It is enough for the longest file name, and bounds the work for each name. */
+/**
+ * Maximum length of a search query, in characters. It is enough for the longest file name, and
+ * bounds the work per name.
+ */
 export const SEARCH_CHARACTERS_MAX = 255
 
-/** Maps the positions at which a part of a pattern may begin to those at which it may end. Neither has duplicates. */
+/**
+ * Matches one part of a pattern: given the positions in `name` where the part may start, returns
+ * the positions where it may end. Neither list contains duplicates.
+ */
 type Step = (name: string, starts: number[]) => number[]
 
 const ASCII = /^[\0-\x7f]*$/
-/** Only so many of the folders above an entry take part in a search, which bounds the work for one entry. */
+/** Maximum number of ancestor folders that a search considers, which bounds the work per entry. */
 const FOLDER_LEVELS_MAX = 16
 
 const GLOB = /[*?[{]/
-/** Stars, a class, alternatives, plain text, or one character. A bracket without its partner is plain text. */
+/**
+ * Splits a glob into tokens: a run of stars, a character class, a list of alternatives, literal
+ * text, or a single character. An unmatched bracket is a literal.
+ */
 const PARTS = /\*+|\[[^\]]+\]|\{[^{}]*\}|[^*?[{]+|./gs
 
-/** @param folderOf returns the path of the entry's folder, relative to the searched one. It is called only if the name alone doesn't decide */
+/**
+ * A function that tests whether an entry matches a search query.
+ * @param folderOf returns the path of the entry's folder, relative to the folder being searched. It
+ *   is called only if the name alone doesn't decide the result
+ */
 type SearchMatcher = (name: string, folderOf: () => string) => boolean
 
 /**
- * Returns a function that tests entries against a search text. Words are separated by spaces. At least one
- * must match the name of the entry, and each other one the name of a folder above it. So `tax 2025` finds `/Tax/2025`,
- * but `tax` doesn't find everything in `/Tax`.
+ * Returns a function that tests entries against a search query. The query consists of words
+ * separated by spaces. At least one word must match the entry's own name, and each remaining word
+ * must match the name of an ancestor folder. So `tax 2025` finds `/Tax/2025`, but `tax` doesn't
+ * find everything in `/Tax`.
  *
- * A word matches if it is part of a name, or a glob pattern for the whole name: `*`, `?`, `[a-z]`, `[!a]`, `{jpg,png}`.
- * A word with slashes, such as `Tax/*.pdf`, must match the end of the path, name by name.
- * The whole text may also be one pattern with spaces. Case and accents don't matter.
+ * A word matches if it is a substring of the name, or a glob pattern that matches the whole name:
+ * `*`, `?`, `[a-z]`, `[!a]`, `{jpg,png}`. A word with slashes, such as `Tax/*.pdf`, must match the
+ * end of the path, component by component. The whole query is also tried as a single pattern that
+ * contains spaces. Matching ignores case and accents.
  */
 export function searchMatcher(text: string): SearchMatcher {
-  // A search looks at every depth anyway.
+  // Strip a leading globstar, because searches are always recursive.
   const whole = plain(text)
     .trim()
     .replace(/^\*\*\/(?=.)/, '')
   const words = (whole.match(/\S+/g) ?? []).map(pathMatcher)
   const asOneWord = words.length > 1 ? pathMatcher(whole) : undefined
-  // Entries arrive folder by folder, so the results for the last folder are kept.
+  // Entries arrive grouped by folder, so cache the results for the most recent folder.
   let last = folderMatches('')
   const matchesIn = (folder: string) => {
     if (folder !== last.folder) last = folderMatches(folder)
@@ -53,10 +69,14 @@ export function searchMatcher(text: string): SearchMatcher {
   }
 }
 
-/** @param above returns the name of the entry's folder for level 0, of that folder's parent for 1, and so on */
+/**
+ * A function that tests one search word against an entry's name and its ancestor folders.
+ * @param above returns the name of the entry's folder for level 0, the name of that folder's parent
+ *   for level 1, and so on
+ */
 type PathMatcher = (name: string, above: (level: number) => string | undefined) => boolean
 
-/** Tests words against the names in the path of a folder, and remembers the results. */
+/** Returns a memoized matcher that tests search words against the components of a folder's path. */
 function folderMatches(folder: string) {
   const names = folder.split('/').filter(Boolean).slice(-FOLDER_LEVELS_MAX).map(plain).reverse()
   const known = new Map<PathMatcher, boolean>()
@@ -69,7 +89,10 @@ function folderMatches(folder: string) {
   return { folder, names, has }
 }
 
-/** Returns a function that tests a word against a name and, if the word has slashes, the folders directly above it. */
+/**
+ * Returns a function that tests a word against a name and, if the word has slashes, the folders
+ * directly above it.
+ */
 function pathMatcher(word: string): PathMatcher {
   const [own, ...folders] = (word.match(/[^/]+/g) ?? [word]).map(wordMatcher).reverse()
   return (name, above) =>
@@ -80,7 +103,10 @@ function pathMatcher(word: string): PathMatcher {
     })
 }
 
-/** Tests names against a pattern of SQL's LIKE: `%` is any text, `_` one character, and `\` escapes them. Case and accents don't matter. */
+/**
+ * Returns a function that tests names against an SQL LIKE pattern: `%` matches any text, `_`
+ * matches one character, and `\` escapes them. Matching ignores case and accents.
+ */
 export function likeMatcher(pattern: string): (name: string) => boolean {
   const steps = (plain(pattern).match(/%+|\\.|[^%_\\]+|./gs) ?? []).map((part) => {
     if (part.startsWith('%')) return anyText
@@ -93,7 +119,10 @@ export function likeMatcher(pattern: string): (name: string) => boolean {
   }
 }
 
-/** Lower case, and without accents. Composed again, so that `?` matches one Korean syllable. */
+/**
+ * Normalizes a name for matching by lowercasing it and stripping accents. The result is recomposed
+ * (NFC), so that `?` matches a whole Korean syllable.
+ */
 function plain(name: string): string {
   const lower = name.toLowerCase()
   return ASCII.test(lower)
@@ -107,7 +136,7 @@ function plain(name: string): string {
 function wordMatcher(word: string): (name: string) => boolean {
   if (!GLOB.test(word)) return (name) => name.includes(word)
   const pattern = sequenceOf(word)
-  // Names like `scan [2026].pdf` are common, so a pattern also counts as plain text.
+  // Names like `scan [2026].pdf` are common, so also try the pattern as literal text.
   return (name) => name.includes(word) || pattern(name, [0]).includes(name.length)
 }
 

@@ -6,42 +6,62 @@ import { withoutSecrets } from './secrets.js'
 import type { WorkerRegistry, WorkerState, WorkerStatus } from './worker-registry.js'
 
 /**
- * One step of a background task. It stops early when the signal aborts.
+ * Performs one step of a background task. It should return early when the signal aborts.
  *
- * @returns milliseconds until the next step, 0 if there is more to do now, or undefined to wait for
- * {@link PacedWorker.wake}
+ * @returns the milliseconds until the next step, 0 if there is more work to do right away, or
+ *   undefined to wait for {@link PacedWorker.wake}
  */
 export type Step = (signal: AbortSignal) => Promise<number | undefined>
 
 export interface PacedWorkerComponents {
   clock: MonotonicClock
   timers: Pick<Timers, 'after'>
-  /** The log of the node, or a child of it. It leads to the registry of this node's workers. */
+  /** The node's logger or one of its children. It provides access to the node's worker registry. */
   log: { readonly workers?: WorkerRegistry }
 }
 
 export interface PacedWorkerInit {
-  /** Shown by `diag workers` and in metrics. Unique in a node, in kebab-case: `garbage-collection`. */
+  /**
+   * The worker's name in `diag workers` and in metrics. It must be unique within a node and in
+   * kebab-case, for example `garbage-collection`.
+   */
   name: string
   /**
-   * The largest part of the time in which steps run, so that the requests of users stay fast. With
-   * 0.25 the worker rests three seconds after a step of one second. See {@link restAfter}. @default 1
+   * Maximum duty cycle: the fraction of time that the worker may spend running steps, so that user
+   * requests stay fast. At 0.25, the worker pauses for three seconds after a one-second step. See
+   * {@link restAfter}.
+   * @default 1
    */
   share?: number
-  /** Time until the next step after a failure. It doubles with each further one. @default 1_000 */
+  /**
+   * Delay, in milliseconds, before retrying a failed step. It doubles with each consecutive
+   * failure.
+   * @default 1_000
+   */
   retryMinMs?: number
-  /** The longest time between two attempts. @default `retryMinMs` */
+  /**
+   * Maximum delay between retries, in milliseconds.
+   * @default `retryMinMs`
+   */
   retryMaxMs?: number
   /**
-   * True for a task that mostly reacts to changes, which {@link PacedWorker.noteChange} announces. After a minute
-   * without one, it takes a step only every 15 seconds, together with the other such workers. @default false
+   * Whether to slow down while nothing changes. Set it for tasks that mostly react to changes
+   * reported through {@link PacedWorker.noteChange}. After a minute without a change, the worker
+   * runs a step only every 15 seconds, aligned with the other idle workers.
+   * @default false
    */
   slowsWhenIdle?: boolean
-  /** Milliseconds between `start` and the first step, unless `wake` is called earlier. @default 0 */
+  /**
+   * Delay, in milliseconds, between `start` and the first step, unless `wake` is called earlier.
+   * @default 0
+   */
   delayMs?: number
-  /** Subscribes to what wakes the worker, at each `start`. `stop` calls the functions that it returns. */
+  /**
+   * Subscribes to the events that should wake the worker. It is called on each `start`, and returns
+   * the unsubscribe functions that `stop` calls.
+   */
   follow?(worker: PacedWorker): (() => void)[]
-  /** Reports a failed step, except one that failed because the worker stops. */
+  /** Called when a step fails, unless it failed because the worker is stopping. */
   onError?(error: unknown, info: { failures: number; retryMs: number }): void
 }
 
@@ -49,16 +69,18 @@ const IDLE_AFTER_MS = 60_000
 const IDLE_STEP_MS = 15_000
 
 /**
- * Milliseconds to rest after some work, so that it takes only `share` of the time. At most an hour: work also seems long
- * if the machine has slept meanwhile, or a disk has hung.
+ * Returns how many milliseconds to pause after work that took `tookMs`, so that the work uses only
+ * the fraction `share` of the time. The pause is capped at an hour, because work also appears slow
+ * if the machine was suspended or a disk hung.
  */
 export function restAfter(tookMs: number, share: number): number {
   return Math.min(HOUR_MS, tookMs * (1 / share - 1))
 }
 
 /**
- * Repeats a background task: at intervals, after failures, and whenever something has changed. Steps
- * never overlap. Between `start` and `stop`, the worker is in the registry of its node.
+ * Runs a background task repeatedly: at intervals, after failures, and whenever it is woken by a
+ * change. Steps never overlap. Between `start` and `stop`, the worker is listed in its node's
+ * worker registry.
  */
 export class PacedWorker {
   readonly serviceId: string
@@ -67,23 +89,26 @@ export class PacedWorker {
   readonly #init: PacedWorkerInit
   #cancel: () => void = () => {}
   #subscriptions: (() => void)[] = []
-  /** Undefined while stopped. */
+  /** Aborts the current step on `stop`. Undefined while the worker is stopped. */
   #stopping: AbortController | undefined
   #running: Promise<void> | undefined
-  /** Set by a `wake` during a step: that step may have used old data, so another one follows. */
+  /**
+   * Set when `wake` is called during a step. That step may have seen stale data, so another one
+   * follows.
+   */
   #again = false
-  /** The shortest time that `wakeWithin` was given during a step. */
+  /** The shortest delay passed to `wakeWithin` during the current step. */
   #withinMs: number | undefined
-  /** Failed steps since the last successful one. */
+  /** Number of consecutive failed steps. */
   #failures = 0
   readonly #totals = { steps: 0, failures: 0, busyMs: 0 }
-  /** Monotonic time at which the running step began. */
+  /** Monotonic time at which the current step started. */
   #stepStartedMs: number | undefined
-  /** Monotonic time of the next step, if a timer is set for it. */
+  /** Monotonic time at which the next step is due, if one is scheduled. */
   #dueMs: number | undefined
-  /** Monotonic time of the start, or of the last `noteChange`. */
+  /** Monotonic time of the most recent call to `start` or `noteChange`. */
   #changedMs = 0
-  /** True while it waits for longer than its step has asked. */
+  /** True while the worker waits longer than its last step requested, because it is idle. */
   #isSlowed = false
   #lastError: { error: DpsError; atMs: number } | undefined
 
@@ -94,7 +119,10 @@ export class PacedWorker {
     this.#init = init
   }
 
-  /** Takes the first step now, or after `delayMs` unless `wake` is called earlier. Idempotent. */
+  /**
+   * Starts the worker. The first step runs after `delayMs`, or earlier if `wake` is called.
+   * Idempotent.
+   */
   start(delayMs = this.#init.delayMs ?? 0): void {
     if (this.#stopping !== undefined) return
     this.#stopping = new AbortController()
@@ -105,7 +133,7 @@ export class PacedWorker {
     else this.#wakeAfter(delayMs)
   }
 
-  /** Aborts the signal of the current step and resolves when the step has ended. */
+  /** Stops the worker by aborting the current step, and resolves once that step has finished. */
   async stop(): Promise<void> {
     for (const end of this.#subscriptions.splice(0)) end()
     this.#cancel()
@@ -115,7 +143,10 @@ export class PacedWorker {
     this.#components.log.workers?.delete(this)
   }
 
-  /** Takes a step now, or once more after the current one. Does nothing while stopped. */
+  /**
+   * Runs a step now, or right after the current step if one is running. Does nothing while the
+   * worker is stopped.
+   */
   wake(): void {
     const signal = this.#stopping?.signal
     if (signal === undefined || signal.aborted) return
@@ -124,11 +155,14 @@ export class PacedWorker {
     this.#cancel()
     this.#dueMs = undefined
     this.#isSlowed = false
-    // Starts only after `#running` is set, because the step itself may call `wake`.
+    // Defer the step until `#running` is set, because the step itself may call `wake`.
     this.#running = Promise.resolve().then(() => this.#run(signal))
   }
 
-  /** Like {@link wake}, but at the latest after `delayMs`, so that one step handles all that happens until then. */
+  /**
+   * Makes sure that a step runs within `delayMs`. Unlike {@link wake}, this lets a single step
+   * handle everything that happens in the meantime.
+   */
   wakeWithin(delayMs: number): void {
     if (this.#stopping?.signal.aborted !== false) return
     if (this.#running !== undefined) this.#withinMs = Math.min(delayMs, this.#withinMs ?? delayMs)
@@ -138,17 +172,24 @@ export class PacedWorker {
     }
   }
 
-  /** Restores the full pace of a worker with `slowsWhenIdle`. Unlike `wake`, it adds no steps to a busy one. */
+  /**
+   * Reports a change, which returns a worker with `slowsWhenIdle` to its normal pace. Unlike
+   * `wake`, it triggers an extra step only if the worker had slowed down.
+   */
   noteChange(): void {
     this.#changedMs = this.#components.clock.monotonicMs()
     if (this.#isSlowed) this.wake()
   }
 
-  /** Resolves when no step is running and there is nothing more to do now. */
+  /** Resolves when no step is running and no further step is immediately due. */
   async settled({ signal }: AbortOptions = {}): Promise<void> {
     while (this.#running !== undefined && !signal?.aborted) await this.#running
   }
 
+  /**
+   * Returns the worker's current state, cumulative counters and last error, with secrets redacted
+   * from the error message.
+   */
   status(): WorkerStatus {
     const nowMs = this.#components.clock.monotonicMs()
     const status: WorkerStatus = { name: this.#init.name, state: this.#state(), ...this.#totals }
@@ -187,7 +228,8 @@ export class PacedWorker {
       this.#totals.busyMs += tookMs
       if (delayMs === 0) this.#again = true
       const restMs = restAfter(tookMs, share)
-      // A step that found more to do may need events to make progress, so they get their turn.
+      // Yield to the event loop even when there is more work, because the next step may depend on
+      // pending events to make progress.
       if (restMs > 0 || delayMs === 0) await this.#rest(restMs, signal)
     }
     this.#running = undefined
@@ -236,14 +278,16 @@ export class PacedWorker {
   }
 }
 
-/** A part with methods of its own, whose start and stop are those of its worker. */
+/** Base class for a part whose `start` and `stop` delegate to a single `PacedWorker`. */
 export abstract class WorkerPart {
   protected abstract readonly worker: PacedWorker
 
+  /** Starts the part's background worker. */
   async start(): Promise<void> {
     this.worker.start()
   }
 
+  /** Stops the part's background worker and waits for its current step to finish. */
   stop(): Promise<void> {
     return this.worker.stop()
   }

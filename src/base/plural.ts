@@ -1,11 +1,17 @@
-/** Numbers of things as people read them: in commands, in messages of the node, and in the web app. */
+/** Formats counts for display in commands, node messages and the web app. */
 
-/** `1,234,567`. `toLocaleString` does the same, but its first call takes longer than asking a node. */
+/**
+ * Formats a number with thousands separators, for example `1,234,567`. `toLocaleString` is avoided
+ * because its first call takes longer than a request to the node.
+ */
 export function grouped(value: number): string {
   return String(value).replace(/(?<!\.\d*)\B(?=(\d{3})+\b)/g, ',')
 }
 
-/** `1 file`, `2 files`. The words may include a verb: `plural(n, 'file is', 'files are')`. */
+/**
+ * Formats a count with the singular or plural form of a noun, for example `1 file` or `2 files`.
+ * The forms may include a verb: `plural(n, 'file is', 'files are')`.
+ */
 export function plural(count: number, one: string, many = `${one}s`): string {
   return `${grouped(count)} ${count === 1 ? one : many}`
 }

@@ -1,15 +1,16 @@
-/** What the system tells about other processes of this machine. */
+/** Queries the operating system about other processes on this machine. */
 import { readFileSync } from 'node:fs'
 
 const PS_TIMEOUT_MS = 10_000
 
 /**
- * Whether a process has this id, also one of another user. On Linux, a zombie doesn't count: it has ended and closed
- * its files, but its parent has not waited for it. In a container without an init process, it stays forever.
+ * Checks whether a process with this PID is running, even if it belongs to another user. On Linux,
+ * zombies don't count: a zombie has exited and closed its files, but its parent has not reaped it,
+ * which may never happen in a container without an init process.
  */
 export function isAlive(pid: number): boolean {
   const stat = linuxStat(pid)
-  // The main thread becomes a zombie first. Other threads may still be writing.
+  // The main thread becomes a zombie first, while other threads may still be writing.
   if (stat?.state === 'Z' && stat.threads <= 1) return false
   try {
     process.kill(pid, 0)
@@ -19,14 +20,18 @@ export function isAlive(pid: number): boolean {
   }
 }
 
-/** Whether a process is stopped, for example by Ctrl-Z. Only Linux tells that. */
+/**
+ * Checks whether a process is stopped, for example by Ctrl-Z. Always false on platforms other than
+ * Linux.
+ */
 export function isSuspended(pid: number): boolean {
   return linuxStat(pid)?.state === 'T'
 }
 
 /**
- * The start time of a process, as a text that is only good for comparing. It tells apart two processes that had the
- * same id, also across a reboot. Undefined if the system doesn't tell it: only Linux and macOS do.
+ * Returns the start time of a process as an opaque string. It distinguishes two processes that had
+ * the same PID, even across a reboot. Returns undefined if the time is unavailable; only Linux and
+ * macOS provide it.
  */
 export function startTimeOf(pid: number): string | undefined {
   if (process.platform === 'darwin') return startTimeFromPs(pid)
@@ -35,13 +40,13 @@ export function startTimeOf(pid: number): string | undefined {
   return ticks && boot ? `${boot}:${ticks}` : undefined
 }
 
-/** A UUID that changes with each start of the system. Only Linux tells it. */
+/** Returns a UUID that changes on every boot, or undefined on platforms other than Linux. */
 export function bootId(): string | undefined {
   return readProc('sys/kernel/random/boot_id')
 }
 
 function startTimeFromPs(pid: number): string | undefined {
-  // Every command loads this file, and most start no program.
+  // Loaded lazily, because every command loads this file and most never spawn a process.
   const { spawnSync } = process.getBuiltinModule('node:child_process')
   const { status, stdout } = spawnSync('/bin/ps', ['-o', 'lstart=', '-p', String(pid)], {
     env: { TZ: 'UTC', LC_ALL: 'C' },
@@ -51,11 +56,14 @@ function startTimeFromPs(pid: number): string | undefined {
   return status === 0 ? stdout.trim() : undefined
 }
 
-/** The fields 3, 20 and 22 of proc_pid_stat(5). */
+/**
+ * Reads the state, thread count and start time of a process (fields 3, 20 and 22 of
+ * proc_pid_stat(5)).
+ */
 function linuxStat(pid: number) {
   const line = readProc(`${pid}/stat`)
   if (line === undefined) return undefined
-  // The name before them may contain spaces and parentheses.
+  // Skip the process name, which may contain spaces and parentheses.
   const fields = line.slice(line.lastIndexOf(')') + 2).split(' ')
   return { state: fields[0], threads: Number(fields[17]), startTicks: fields[19] }
 }

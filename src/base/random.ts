@@ -1,16 +1,17 @@
-/** The source of randomness, passed in so that tests and the simulator can repeat a run. */
+/** A source of randomness. It is injected so that tests and the simulator can reproduce a run. */
 export interface Random {
-  /** Uniform in [0, 1). */
+  /** Returns a uniformly distributed number in [0, 1). */
   next(): number
 }
 
 export const systemRandom: Random = { next: () => Math.random() }
 
 /**
- * Exponential back-off with jitter. The step doubles with each attempt up to `maxMs`; the result is
- * random between half of the step and the whole.
+ * Returns a retry delay in milliseconds, using exponential backoff with jitter. The upper bound
+ * doubles with each attempt, up to `maxMs`, and the result is a random value between half of that
+ * bound and the full bound.
  *
- * @param attempt 0 for the first retry, whose step is `baseMs`
+ * @param attempt 0 for the first retry, whose upper bound is `baseMs`
  */
 export function backoffMs(attempt: number, baseMs: number, maxMs: number, random: Random): number {
   const step = Math.min(maxMs, baseMs * 2 ** Math.min(attempt, 30))

@@ -1,8 +1,10 @@
 /**
- * Yields the results of `work` in the order of the items, and begins the work for the next items meanwhile. If the
- * caller stops early, that work goes on unobserved.
+ * Yields the result of `work` for each item in order, while running the work for later items ahead
+ * of time. If the caller stops iterating early, work that has already started continues and its
+ * results are discarded.
  *
- * @param weightMax the largest sum of the weights of the items that are ahead. One item may exceed it
+ * @param weightMax the maximum total weight of the items in flight. The last item started may
+ *   exceed it
  */
 export async function* readAhead<T, R>(
   items: AsyncIterable<T> | Iterable<T>,
@@ -14,7 +16,7 @@ export async function* readAhead<T, R>(
   let sum = 0
   for await (const item of items) {
     const next = { result: work(item), weight: weightOf(item) }
-    // The error is thrown when the item has its turn.
+    // Avoid an unhandled rejection. The error is thrown when the iteration reaches this item.
     next.result.catch(() => {})
     ahead.push(next)
     sum += next.weight

@@ -1,24 +1,32 @@
 /**
- * Renames files and folders where a plain rename(2) is not enough:
+ * Renames files and folders in situations where a plain rename(2) is not enough:
  *
- * - On Windows, a virus scanner or an indexer opens new files for a moment, and a rename fails meanwhile. It is retried.
- * - A rename can fail with EXDEV although both paths have the same device number: between the disks of a mergerfs pool,
- *   between project quotas, and for a folder in a lower layer of overlayfs. The entry is then moved by copying, like mv(1).
+ * - On Windows, virus scanners and indexers briefly open new files, which makes a rename fail. The
+ *   rename is retried.
+ * - A rename can fail with EXDEV even though both paths have the same device number: between the
+ *   disks of a mergerfs pool, between project quotas, and for a folder in a lower layer of
+ *   overlayfs. The entry is then moved by copying, as mv(1) does.
  *
- * In both cases, the target appears completely or not at all. The source is deleted only when its copy is durable, so a
- * crash can leave both. It can also leave a part of a source folder, so folders are copied only for callers that allow it.
- * The algorithm is written once, as a generator of its slow steps, which either API then runs.
+ * In both cases, the target appears atomically. The source is deleted only once its copy is
+ * durable, so a crash can leave both behind. A crash can also leave a partially deleted source
+ * folder, so folders are copied only if the caller opts in.
+ *
+ * The algorithm is written once, as a generator that yields its slow steps, and is driven by either
+ * the synchronous or the asynchronous API.
  */
 import fs from 'node:fs'
 import { basename, dirname, sep } from 'node:path'
 import { promisify } from 'node:util'
 import { DpsError } from './errors.js'
 
-/** Windows reports a file that another program has open with any of these codes. */
+/** Error codes that Windows reports when another program has the file open. */
 const BLOCKED = ['EPERM', 'EBUSY', 'EACCES']
-/** The pauses between attempts, five seconds in total. The same codes also report permanent refusals. */
+/**
+ * Delays between rename attempts, five seconds in total. Retries are limited because permanent
+ * failures have the same error codes.
+ */
 const RETRY_DELAYS_MS = [10, 20, 40, 80, 150, 300, 400, 1000, 1000, 1000, 1000]
-/** The codes with which a file system says that it has no modes, times or `fsync`. */
+/** Error codes that mean the file system doesn't support modes, timestamps or `fsync`. */
 const UNSUPPORTED = ['EINVAL', 'ENOTSUP', 'ENOSYS', 'EPERM', 'EISDIR']
 const PIECE_BYTES = 1024 * 1024
 const UNFINISHED_COPY = /^\.dps-move-[0-9a-f]{8}$/
@@ -26,21 +34,37 @@ const UNFINISHED_COPY = /^\.dps-move-[0-9a-f]{8}$/
 type Path = string | Buffer
 
 export interface RenameOptions {
-  /** Set it only if a crash may leave a part of the source beside the complete target. @default a folder fails with EXDEV */
+  /**
+   * Allows a folder to be moved by copying. Set it only if the caller can tolerate a crash leaving
+   * part of the source next to the complete target.
+   * @default a folder fails with EXDEV
+   */
   mayCopyFolder?: boolean
-  /** Runs before each attempt except the first, because time has passed since the caller's checks. It may throw. */
+  /**
+   * Called before every attempt except the first, so that the caller can repeat checks that may
+   * have become stale. It may throw to abort the rename.
+   */
   beforeRetry?: (() => void) | undefined
-  /** Runs for each entry that is moved by copying, before it is read and again before the copy gets its name. It may throw. */
+  /**
+   * Called for each entry that is moved by copying, once before it is read and again before the
+   * copy is renamed into place. It may throw to abort the move.
+   */
   checkSource?(path: string): void
-  /** Gives a copy the access rights of its original. `mode` is undefined for a symlink. @default sets only the mode */
+  /**
+   * Applies the original's permissions to its copy. `mode` is undefined for a symlink.
+   * @default sets only the mode
+   */
   copyAccess?(from: string, to: string, mode: number | undefined): void
   /** Called regularly while {@link renamePathSync} blocks the event loop. */
   onProgress?: (() => void) | undefined
-  /** @default that of this process */
+  /**
+   * The platform whose retry rules apply.
+   * @default that of this process
+   */
   platform?: NodeJS.Platform
 }
 
-/** A slow operation, in its blocking and its asynchronous form. */
+/** A slow operation with both a blocking and an asynchronous implementation. */
 interface Step<T = unknown> {
   sync(): T
   async(): Promise<T>
@@ -48,16 +72,16 @@ interface Step<T = unknown> {
 
 type Steps<T = void> = Generator<Step, T, unknown>
 
-/** An entry as it was when it was copied. */
+/** The path and stats of a source entry at the time it was copied. */
 interface Original {
   path: Buffer
   stats: fs.BigIntStats
 }
 
 /**
- * Renames a file, symlink or folder, and replaces what rename(2) would replace.
+ * Renames a file, symlink or folder, replacing an existing target wherever rename(2) would.
  *
- * @throws the error of the system; ABORTED if the source changes while it is copied
+ * @throws the underlying system error, or ABORTED if the source changes while it is being copied
  */
 export async function renamePath(from: Path, to: Path, options: RenameOptions = {}): Promise<void> {
   const steps = renameSteps(from, to, options)
@@ -69,7 +93,10 @@ export async function renamePath(from: Path, to: Path, options: RenameOptions = 
   }
 }
 
-/** Like {@link renamePath}, for callers that must check a file and rename it without a pause in between. */
+/**
+ * Synchronous version of {@link renamePath}, for callers that must check a file and rename it
+ * without yielding to the event loop.
+ */
 export function renamePathSync(from: Path, to: Path, options: RenameOptions = {}): void {
   const steps = renameSteps(from, to, options)
   for (let next = steps.next(); !next.done; options.onProgress?.()) {
@@ -84,7 +111,10 @@ export function renamePathSync(from: Path, to: Path, options: RenameOptions = {}
   }
 }
 
-/** Whether a name is that of a copy which a crash has left. The next move to the same target deletes it. */
+/**
+ * Checks whether `name` is a temporary copy left behind by a move that crashed. The next move to
+ * the same target deletes it.
+ */
 export function isUnfinishedMove(name: string): boolean {
   return UNFINISHED_COPY.test(name)
 }
@@ -117,7 +147,7 @@ function* renameWithRetries(from: Path, to: Path, options: RenameOptions): Steps
 
 function* moveByCopying(from: Buffer, to: Buffer, options: RenameOptions): Steps {
   const folder = partOf(to, dirname)
-  // Loaded only now, because every command loads this module.
+  // Loaded lazily, because every command loads this module.
   const { createHash } = process.getBuiltinModule('node:crypto')
   const tag = createHash('sha256').update(partOf(to, basename)).digest('hex').slice(0, 8)
   const copy = childOf(folder, Buffer.from(`.dps-move-${tag}`))
@@ -145,7 +175,10 @@ function* moveByCopying(from: Buffer, to: Buffer, options: RenameOptions): Steps
   }
 }
 
-/** Copies an entry durably, with everything below it. @param originals gets each entry, children before their folders */
+/**
+ * Copies an entry recursively and durably.
+ * @param originals receives every copied entry, with children before their folders
+ */
 function* copyEntry(
   from: Buffer,
   to: Buffer,
@@ -156,7 +189,7 @@ function* copyEntry(
   checkSource?.(String(from))
   const stats = fs.lstatSync(from, { bigint: true })
   const copyAttributes = () => {
-    // A file must not keep its set-id bits, because its copy may have another owner.
+    // Drop the setuid and setgid bits of files, because the copy may have a different owner.
     const mask = stats.isDirectory() ? 0o7777 : 0o777
     const mode = stats.isSymbolicLink() ? undefined : Number(stats.mode) & mask
     if (copyAccess) copyAccess(String(from), String(to), mode)
@@ -165,7 +198,7 @@ function* copyEntry(
   }
   if (stats.isFile()) yield* copyFile(from, to, copyAttributes)
   else if (stats.isDirectory()) {
-    // Otherwise its entries couldn't be deleted afterwards.
+    // Fail early if the folder is not writable, because its entries couldn't be deleted afterwards.
     fs.accessSync(from, fs.constants.W_OK)
     fs.mkdirSync(to, 0o700)
     for (const name of fs.readdirSync(from, 'buffer'))
@@ -182,7 +215,10 @@ function* copyEntry(
   originals.push({ path: from, stats })
 }
 
-/** Unlike `fs.copyFile`, it reports progress, and keeps the copy private until `copyAttributes` has run. */
+/**
+ * Copies a regular file and flushes it to disk. Unlike `fs.copyFile`, it reports progress and keeps
+ * the copy private until `copyAttributes` has run.
+ */
 function* copyFile(from: Buffer, to: Buffer, copyAttributes: () => void): Steps {
   const { O_RDONLY, O_NOFOLLOW = 0, O_NONBLOCK = 0 } = fs.constants
   const source = fs.openSync(from, O_RDONLY | O_NOFOLLOW | O_NONBLOCK)
@@ -201,7 +237,7 @@ function* copyFile(from: Buffer, to: Buffer, copyAttributes: () => void): Steps 
   }
 }
 
-/** Copies the next bytes of a file, and returns their number. */
+/** Returns a step that copies the next block of a file and reports the number of bytes copied. */
 function copyPiece(source: number, target: number, buffer: Buffer): Step<number> {
   return {
     sync() {
@@ -241,18 +277,25 @@ function pause(delayMs: number): Step {
   }
 }
 
-/** Ignores the ctime, which also changes when another hard link of the file is deleted. */
+/**
+ * Checks whether an entry still has the same inode, size and mtime. The ctime is ignored, because
+ * it also changes when another hard link to the file is deleted.
+ */
 function isUnchanged({ path, stats }: Original): boolean {
   const now = fs.lstatSync(path, { bigint: true, throwIfNoEntry: false })
   return now?.ino === stats.ino && now.size === stats.size && now.mtimeNs === stats.mtimeNs
 }
 
-/** Node.js 20 truncates a time to microseconds, so this aims at the middle of one. It takes a negative number for "now". */
+/**
+ * Converts a nanosecond timestamp into an argument for `lutimes`. Node.js 20 truncates to
+ * microseconds, so the result targets the middle of a microsecond. Times before 1970 become a
+ * `Date`, because Node.js treats a negative number as "now".
+ */
 function timeOf(timeNs: bigint): number | Date {
   return timeNs < 0n ? new Date(Number(timeNs / 1_000_000n)) : (Number(timeNs / 1000n) + 0.5) / 1e6
 }
 
-/** Applies a function of `node:path` to a path that need not be UTF-8. */
+/** Applies a `node:path` function to a path that may not be valid UTF-8. */
 function partOf(path: Buffer, select: (path: string) => string): Buffer {
   return Buffer.from(select(path.toString('latin1')), 'latin1')
 }

@@ -3,27 +3,36 @@ import { MINUTE_MS, type MonotonicClock, systemClock, withoutPauses } from './cl
 
 const WAIT_MIN_MS = 100
 const WAIT_MAX_MS = 5_000
-/** Of one attempt, at most this much counts, because it may have worked, or the machine may have slept. */
+/**
+ * Maximum time that a single attempt adds to the duration of an outage. A longer attempt may have
+ * made progress, or the machine may have been suspended.
+ */
 const ATTEMPT_MS_MAX = MINUTE_MS
 
 export interface RetriesInit extends AbortOptions {
-  /** How long one outage may last. */
+  /** Maximum duration of a single outage, in milliseconds, before giving up. */
   forMs: number
-  /** Called at the first failure of each outage, so that a person can be told. */
+  /** Called on the first failure of each outage, so that the user can be notified. */
   onOutage(error: unknown): void
 }
 
-/** Lets a long job wait through outages, with exponential backoff. Calls that run at the same time share one. */
+/**
+ * Lets a long-running job ride out outages by retrying with exponential backoff. Concurrent calls
+ * share the same outage.
+ */
 export class Retries {
   readonly #init: RetriesInit
-  /** Tells how long the outage has lasted. Undefined while all is well. */
+  /** Measures how long the current outage has lasted. Undefined if there is no outage. */
   #outage: MonotonicClock | undefined
 
   constructor(init: RetriesInit) {
     this.#init = init
   }
 
-  /** Resolves when the next attempt should begin. @throws `error` if the outage has lasted too long, or the signal's reason */
+  /**
+   * Records a failure and waits until the next attempt should start.
+   * @throws `error` if the outage has lasted too long, or the signal's reason on abort
+   */
   async after(error: unknown): Promise<void> {
     const { forMs, onOutage, ...options } = this.#init
     options.signal?.throwIfAborted()
@@ -36,7 +45,7 @@ export class Retries {
     await delay(Math.min(WAIT_MAX_MS, WAIT_MIN_MS + lastedMs / 2), options)
   }
 
-  /** Ends the outage. */
+  /** Marks the current outage as over, which resets the backoff. */
   noteProgress(): void {
     this.#outage = undefined
   }

@@ -1,15 +1,21 @@
 import { SerialQueue } from './serial-queue.js'
 
 /**
- * Runs one task at a time, and lets the parties take turns. However many tasks one party adds, a task of another party
- * waits for at most one of them.
+ * Runs one task at a time, serving the parties round-robin. No matter how many tasks one party
+ * queues, another party's next task waits for at most one of them.
  */
 export class RoundRobinQueue {
   readonly #shared = new SerialQueue()
-  /** Each party has at most one task in the shared queue. Its other tasks wait here. */
+  /**
+   * Per-party queues. Each party has at most one task in the shared queue, and its other tasks wait
+   * here.
+   */
   readonly #parties = new Map<string, { queue: SerialQueue; tasks: number }>()
 
-  /** Settles like the task. @throws UNAVAILABLE after {@link close} */
+  /**
+   * Queues `task` on behalf of `party` and returns its result.
+   * @throws UNAVAILABLE after {@link close}
+   */
   async run<T>(party: string, task: () => Promise<T>): Promise<T> {
     const own = this.#parties.get(party) ?? { queue: new SerialQueue(), tasks: 0 }
     this.#parties.set(party, own)
@@ -21,7 +27,10 @@ export class RoundRobinQueue {
     }
   }
 
-  /** Refuses the tasks that wait behind others of their party, and resolves when the remaining ones have ended. */
+  /**
+   * Closes the queue. Tasks that are waiting behind another task of the same party are rejected.
+   * Resolves once the remaining tasks have finished.
+   */
   close(): Promise<void> {
     return this.#shared.close()
   }

@@ -1,15 +1,15 @@
-/** Keeps secrets out of logs, traces and reports. */
+/** Redacts secrets from logs, traces and reports. */
 
-/** Stands in place of a secret. */
+/** Placeholder that replaces a redacted secret. */
 export const HIDDEN = '(hidden)'
 
 /**
- * Secrets that can be recognised by their form: tokens and links (their id stays), invitations, and the name and password in
- * an address.
+ * Matches the secrets that have a recognizable format: tokens and links (whose ID is kept),
+ * invitations, and the user name and password in a URL.
  */
 const SECRET = /(dps_[0-9a-f]+_)[\w-]+|(dps(?:join|device)1)\w+|(:\/\/)[^\s/@"]+(?=@)/g
 
-/** Hides the secrets in a text that may quote a request or a setting, such as the message of an error. */
+/** Redacts secrets from text that may quote a request or a setting, such as an error message. */
 export function withoutSecrets(text: string): string {
   return text.replace(SECRET, `$1$2$3${HIDDEN}`)
 }

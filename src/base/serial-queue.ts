@@ -1,12 +1,12 @@
 import { DpsError } from './errors.js'
 
-/** Runs tasks one after another, in the order in which they were added. */
+/** Runs tasks one at a time, in the order in which they were added. */
 export class SerialQueue {
   #last: Promise<void> = Promise.resolve()
   #isClosed = false
 
   /**
-   * Settles like the task. If the task fails, the next ones run all the same.
+   * Queues `task` and returns its result. A failed task doesn't prevent later tasks from running.
    *
    * @throws UNAVAILABLE after {@link close}
    */
@@ -19,12 +19,12 @@ export class SerialQueue {
     return result
   }
 
-  /** Resolves when all tasks that were added before this call have ended. */
+  /** Resolves once all tasks queued before this call have finished. */
   settled(): Promise<void> {
     return this.#last
   }
 
-  /** Refuses further tasks, and resolves when the others have ended. */
+  /** Stops accepting new tasks, and resolves once the queued tasks have finished. */
   close(): Promise<void> {
     this.#isClosed = true
     return this.#last

@@ -1,15 +1,16 @@
 /** Writes sparse files: blocks of zeros become holes, as with `cp --sparse=always`. */
 import type { FileHandle } from 'node:fs/promises'
 
-/** The block size of common file systems. */
+/** Block size of common file systems, in bytes. Holes are aligned to it. */
 const BLOCK_BYTES = 4096
 const ZEROS = new Uint8Array(BLOCK_BYTES)
 
 /**
- * Writes consecutive pieces from `offset` on, and skips blocks of zeros. The file must not have other bytes there. At the end,
- * the caller sets the size with `truncate`, because the file may end with a hole.
+ * Writes `pieces` consecutively, starting at `offset` and skipping blocks that are all zeros. The
+ * file must not already contain data in that range. Afterwards, the caller must set the size with
+ * `truncate`, because the file may end with a hole.
  *
- * @throws the errors of the file system
+ * @throws the underlying file system error
  */
 export async function writeSparse(
   file: Pick<FileHandle, 'writev'>,
@@ -42,7 +43,10 @@ function isZero(bytes: Uint8Array): boolean {
   return Buffer.compare(bytes, ZEROS.subarray(0, bytes.length)) === 0
 }
 
-/** A single write may stop early, for example when the disk is nearly full. */
+/**
+ * Writes all of `pieces` at `offset`, continuing after short writes, which can happen when the disk
+ * is nearly full.
+ */
 async function writeAll(
   file: Pick<FileHandle, 'writev'>,
   pieces: Uint8Array[],

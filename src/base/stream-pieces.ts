@@ -1,28 +1,28 @@
-/** Reads a stream with limited memory. */
+/** Reads a stream using a bounded amount of memory. */
 import type { Readable } from 'node:stream'
 
-// Large enough that the socket is read (64 KiB each time) while the consumer is busy for a moment.
-// When the buffer is full, TCP slows down the sender.
+// The buffer is large enough to keep reading from the socket (64 KiB at a time) while the consumer
+// is briefly busy. Once it is full, TCP flow control slows down the sender.
 const READ_BYTES_MAX = 1024 * 1024
 const READ_BYTES_RESUME = 512 * 1024
 
 type Result = IteratorResult<Uint8Array, undefined>
 
 export interface PiecesInit {
-  /** Creates the error for a stream that closed or failed before its end. */
+  /** Creates the error to throw when the stream closes or fails prematurely. */
   closedError: (cause?: unknown) => Error
-  /** Called at the end of the stream. Returns an error when the content is incomplete. */
+  /** Called when the stream ends. Returns an error if the data is incomplete. */
   checkEnd?: () => Error | undefined
   /** Called when the consumer stops reading. */
   onReturn?: () => void
 }
 
 /**
- * Iterates over the pieces of a stream as they arrive from the socket, for one consumer. The
- * iterator of a Node.js stream needs an event-loop turn for each 64 KiB; this one returns at once
- * what has arrived.
+ * Lets a single consumer iterate over the pieces of a stream as they arrive from the socket. The
+ * built-in iterator of a Node.js stream takes one event-loop turn per 64 KiB, whereas this one
+ * returns buffered data immediately.
  *
- * An incomplete body must never look complete: `next` rejects when the stream closes before its
+ * A truncated body must never appear complete, so `next` rejects if the stream closes before its
  * end. `return` stops reading without destroying the stream.
  */
 export class StreamPieces implements AsyncIterableIterator<Uint8Array> {
@@ -30,7 +30,7 @@ export class StreamPieces implements AsyncIterableIterator<Uint8Array> {
   readonly #init: PiecesInit
   #pieces: Uint8Array[] = []
   #at = 0
-  /** Number of bytes in `#pieces` from `#at` on. */
+  /** Number of buffered bytes, that is, those in `#pieces` from index `#at` onwards. */
   #heldBytes = 0
   #takenBytes = 0
   #ended = false
@@ -49,20 +49,25 @@ export class StreamPieces implements AsyncIterableIterator<Uint8Array> {
     if (stream.destroyed && !stream.readableEnded) this.#settle(init.closedError(stream.errored))
   }
 
+  /** Returns this object, so that it can be used in a `for await` loop. */
   [Symbol.asyncIterator](): this {
     return this
   }
 
-  /** Number of bytes that the consumer got. */
+  /** Number of bytes delivered to the consumer so far. */
   get takenBytes(): number {
     return this.#takenBytes
   }
 
-  /** Number of bytes that arrived from the stream. */
+  /** Number of bytes received from the stream so far, including those still buffered. */
   get seenBytes(): number {
     return this.#takenBytes + this.#heldBytes
   }
 
+  /**
+   * Returns the next piece, waiting for one if none is buffered. If the stream failed, rejects once
+   * the buffered pieces have been consumed.
+   */
   next(): Promise<Result> {
     const piece = this.#pieces[this.#at]
     if (piece !== undefined) {
@@ -76,6 +81,7 @@ export class StreamPieces implements AsyncIterableIterator<Uint8Array> {
     })
   }
 
+  /** Stops reading and discards the buffered pieces. The stream is paused, not destroyed. */
   return(): Promise<Result> {
     this.#stream.off('data', this.#onData)
     this.#stream.pause()
@@ -112,7 +118,10 @@ export class StreamPieces implements AsyncIterableIterator<Uint8Array> {
     if (this.#heldBytes >= READ_BYTES_MAX) this.#stream.pause()
   }
 
-  /** Only the first call has an effect. */
+  /**
+   * Marks the stream as ended or failed, and wakes a waiting consumer. Only the first call has an
+   * effect.
+   */
   #settle(error?: Error): void {
     if (this.#ended) return
     this.#ended = true

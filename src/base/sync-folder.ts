@@ -1,10 +1,14 @@
-// Not `node:fs/promises`: every command loads this module, and most never need that one.
+// Avoid importing `node:fs/promises`: every command loads this module, and most never need the
+// promise API.
 import { promises as fs } from 'node:fs'
 
-/** The codes with which systems and file systems say that they can't sync a folder. */
+/** Error codes that mean the operating system or file system can't fsync a folder. */
 const UNSUPPORTED = ['EINVAL', 'ENOTSUP', 'ENOSYS', 'EPERM', 'EACCES', 'EISDIR', 'EBADF']
 
-/** Makes the names in a folder durable, where the system can do that. @throws the error of the disk, such as EIO */
+/**
+ * Flushes a folder's entries to disk with fsync. Does nothing where that is unsupported.
+ * @throws disk errors such as EIO
+ */
 export async function syncFolder(path: string | Buffer): Promise<void> {
   const folder = await fs.open(path).catch(() => undefined)
   try {

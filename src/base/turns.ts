@@ -1,6 +1,6 @@
 /**
- * Lets other work run during a long loop. Call the returned function after each small piece of work, and
- * `await` its result: after every `pieces` calls, this is one turn of the event loop.
+ * Returns a function that lets a long loop yield to other work. Call it after each small unit of
+ * work and `await` the result: on every `pieces`-th call, it waits for one turn of the event loop.
  */
 export function yieldEvery(pieces: number): () => Promise<void> | undefined {
   let left = pieces
@@ -11,7 +11,10 @@ export function yieldEvery(pieces: number): () => Promise<void> | undefined {
   }
 }
 
-/** Like {@link yieldEvery}, for pieces of work whose cost varies: it yields once they have taken `ms` milliseconds. */
+/**
+ * Returns a function that yields to the event loop whenever `ms` milliseconds have passed since it
+ * last did. Use it instead of {@link yieldEvery} when the units of work vary in cost.
+ */
 export function yieldAfter(ms: number): () => Promise<void> | undefined {
   let dueMs = performance.now() + ms
   return () => {

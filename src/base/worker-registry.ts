@@ -1,27 +1,35 @@
 import type { ErrorCode } from './errors.js'
 
 /**
- * - `working`: a step runs, or the worker rests between two steps
+ * The current state of a background worker.
+ *
+ * - `working`: a step is running, or the worker is pausing between two steps
  * - `waiting`: the next step is scheduled
- * - `idle`: no step is scheduled; a change wakes the worker
- * - `failing`: the last step failed, and it is or will be repeated
+ * - `idle`: no step is scheduled, and the worker waits to be woken by a change
+ * - `failing`: the last step failed, and is being retried or will be
  */
 export type WorkerState = 'working' | 'waiting' | 'idle' | 'failing'
 
-/** What a background worker does now, and what it has done. Times are monotonic milliseconds. */
+/**
+ * The current state and cumulative statistics of a background worker. Times are in milliseconds,
+ * measured with the monotonic clock.
+ */
 export interface WorkerStatus {
   name: string
   state: WorkerState
-  /** Steps that have ended, including those that failed. */
+  /** Number of finished steps, including failed ones. */
   steps: number
   failures: number
-  /** Time in all steps, including the running one. Steps also wait, so this is not CPU time. */
+  /**
+   * Total time spent in steps, including the current one. This is elapsed time rather than CPU
+   * time, because steps also wait.
+   */
   busyMs: number
-  /** How long the running step has taken so far. Missing between steps. */
+  /** How long the current step has been running. Missing between steps. */
   stepMs?: number
   /** Time until the next step. Missing if none is scheduled. */
   nextInMs?: number
-  /** Stays after later steps have succeeded. */
+  /** The most recent error. It is kept even after later steps succeed. */
   lastError?: { code: ErrorCode; message: string; ageMs: number }
 }
 
@@ -29,19 +37,21 @@ interface Reporting {
   status(): WorkerStatus
 }
 
-/** The background workers of one node that have started and not stopped. */
+/** Tracks the background workers of a node that have been started and not yet stopped. */
 export class WorkerRegistry {
   readonly #workers = new Set<Reporting>()
 
+  /** Registers a worker that has started, so that `list` reports it. */
   add(worker: Reporting): void {
     this.#workers.add(worker)
   }
 
+  /** Unregisters a worker that has stopped. */
   delete(worker: Reporting): void {
     this.#workers.delete(worker)
   }
 
-  /** Sorted by name. */
+  /** Returns the status of every registered worker, sorted by name. */
   list(): WorkerStatus[] {
     return [...this.#workers]
       .map((worker) => worker.status())

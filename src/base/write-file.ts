@@ -1,14 +1,15 @@
-// Not `node:fs/promises`: every command loads this module, and most never need that one.
+// Avoid importing `node:fs/promises`: every command loads this module, and most never need the
+// promise API.
 import { promises as fs } from 'node:fs'
 import { dirname } from 'node:path'
 import { renamePath } from './rename.js'
 import { syncFolder } from './sync-folder.js'
 
 /**
- * Writes a file completely or not at all, even at a power loss: to a temporary file, synced, then
- * renamed. Mode 0600.
+ * Writes a file atomically and durably, even across a power loss. The content is written to a
+ * temporary file with mode 0600, flushed to disk, and then renamed into place.
  *
- * @param aside the temporary file, on the same file system
+ * @param aside the path of the temporary file, which must be on the same file system
  */
 export async function writeFileDurably(
   path: string,

@@ -1,28 +1,35 @@
-/** Which of a person's folders they may change. Pure, and shared by the node, the CLI and the web app. */
+/**
+ * Pure functions that decide which of a user's folders the user may modify. Shared by the node, the
+ * CLI and the web app.
+ */
 
 import { IGNORE_FILE } from './ignore-file.js'
 
-/** The folder in the root that holds the parts of all unfinished uploads. */
+/** Name of the top-level folder that holds the parts of all unfinished uploads. */
 export const UPLOADS_FOLDER = '.s3-uploads'
 
-/** The folders of a person, or of a token, link, device or S3 key. */
+/** The folders that a user, token, link, device or S3 key has access to. */
 export interface Folders {
-  /** All folders that may be read, each with everything below it. `/` is the whole drive. */
+  /** The readable folders, each including everything below it. `/` means the whole drive. */
   readonly paths: readonly string[]
-  /** The subset of `paths` that must not be changed. */
+  /** The subset of `paths` that is read-only. */
   readonly readOnlyPaths?: readonly string[] | undefined
-  /** For a token: the read-only folders of its user that lie above its own. They grant no right to read. */
+  /**
+   * Read-only folders of a token's user that are ancestors of the token's own folders. They don't
+   * grant read access, and are set only for tokens.
+   */
   readonly readOnlyAbove?: readonly string[] | undefined
 }
 
 /**
- * Decides which paths a writer may change.
+ * Decides which paths a user with write access may modify.
  *
- * Folders can be nested, and the innermost one that contains a path decides. So a writable folder can lie in a
- * read-only one, and a read-only folder in a writable one. The role is not considered here: a reader changes nothing.
+ * Folders can be nested, and the innermost folder that contains a path takes precedence. A writable
+ * folder can therefore be inside a read-only one, and vice versa. Roles are not checked here; a
+ * user with the reader role can't modify anything regardless.
  */
 export class WriteScope {
-  /** Sorted so that each folder comes before those that contain it. */
+  /** The folders, sorted so that each comes before its ancestors. */
   readonly #folders: readonly { path: string; prefix: string; isWritable: boolean }[]
   readonly hasReadOnlyFolders: boolean
 
@@ -38,21 +45,24 @@ export class WriteScope {
       .sort((a, b) => b.prefix.length - a.prefix.length || +a.isWritable - +b.isWritable)
   }
 
-  /** Returns whether the entry at a path may be created or changed. */
+  /** Checks whether the entry at `path` may be created or modified. */
   has(path: string): boolean {
     const prefix = pathPrefix(path)
     const innermost = this.#innermostAt(prefix)
     if (!innermost?.isWritable) return false
     if (!this.hasReadOnlyFolders) return true
-    // Two kinds of entries affect other folders. The parts of uploads become files anywhere in the drive, and an ignore
-    // file decides what every computer syncs below its folder.
+    // Two kinds of entries affect other folders: upload parts can become files anywhere in the
+    // drive, and an ignore file controls what every device syncs below its folder.
     if (prefix.startsWith(`${UPLOADS_FOLDER}/`)) return innermost.path !== '/'
     const names = pathNames(path)
     const isIgnoreFile = names.pop()?.toLowerCase() === IGNORE_FILE
     return !isIgnoreFile || this.readOnlyFolderIn(names.join('/')) === undefined
   }
 
-  /** Returns whether a path is in one of the folders, and the innermost of these is read-only. */
+  /**
+   * Checks whether the innermost folder that contains `path` is read-only. Returns false if the
+   * path is outside all folders.
+   */
   isReadOnly(path: string): boolean {
     return this.#innermostAt(pathPrefix(path))?.isWritable === false
   }
@@ -61,12 +71,15 @@ export class WriteScope {
     return this.#folders.find((folder) => prefix.startsWith(folder.prefix))
   }
 
-  /** Returns whether a path and everything below it may be changed, as is needed to move or remove a folder. */
+  /**
+   * Checks whether `path` and everything below it may be modified, which is required to move or
+   * delete a folder.
+   */
   hasTree(path: string): boolean {
     return this.has(path) && this.readOnlyFolderIn(path) === undefined
   }
 
-  /** Returns whether a path is writable, or has a writable folder below it. */
+  /** Checks whether `path` is writable or has a writable folder below it. */
   leadsTo(path: string): boolean {
     const above = pathPrefix(path)
     const isBelow = ({ prefix }: { prefix: string }) => prefix.startsWith(above)
@@ -81,25 +94,28 @@ export class WriteScope {
   }
 }
 
-/** Returns those of the folders that are not read-only, in their order. */
+/** Returns the entries of `paths` that are not read-only, in their original order. */
 export function writablePaths({ paths, readOnlyPaths = [] }: Folders): string[] {
   return paths.filter((path) => !readOnlyPaths.includes(path))
 }
 
-/** Returns the people who have a folder at or below a path. Their rights don't follow when that path is moved. */
+/**
+ * Returns the users who have been granted a folder at or below `path`. Their access doesn't follow
+ * the folder if that path is moved.
+ */
 export function peopleWithFolderIn<T extends Folders>(people: readonly T[], path: string): T[] {
   const above = pathPrefix(path)
   return people.filter(({ paths }) => paths.some((own) => pathPrefix(own).startsWith(above)))
 }
 
-/** Returns the folder that a new person gets by default, and that holds their own files. */
+/** Returns the path of a user's personal folder, which new users get by default. */
 export function ownFolderOf(userName: string): string {
   return `/${userName}`
 }
 
 /**
- * Splits a path into its names as the namespace does, so `//a/` is the same as `/a`. The bucket `s3://a` counts as
- * the folder `/a`.
+ * Splits a path into its components the same way the namespace does, so `//a/` is equivalent to
+ * `/a`. The bucket `s3://a` is treated as the folder `/a`.
  */
 export function pathNames(path: string): string[] {
   return path
@@ -108,7 +124,10 @@ export function pathNames(path: string): string[] {
     .filter((name) => name !== '')
 }
 
-/** Returns a text that the prefixes of this path and of all paths below it start with: `a/b/` for `/a/b`. */
+/**
+ * Normalizes a path for prefix comparisons, for example `/a/b` to `a/b/`. The result for any path
+ * below it starts with the same string.
+ */
 export function pathPrefix(path: string): string {
   return [...pathNames(path), ''].join('/')
 }

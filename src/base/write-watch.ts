@@ -1,9 +1,11 @@
-/** Notices that another program changes a file while it is written piece by piece. */
+/** Detects when another program modifies a file that is being written incrementally. */
 import { fstatSync, lstatSync, type Stats } from 'node:fs'
 
 /**
- * Compares the size and the time of a file between the writes, and reads no bytes. So it misses a change at the same moment
- * as a write. On a network drive, times may change by themselves: verify the bytes then, and don't call them wrong.
+ * Detects outside modifications of an open file by comparing its size and mtime between the
+ * caller's writes. It doesn't read the data, so it misses a modification that coincides with a
+ * write. On a network drive, timestamps can change spontaneously, so the caller should verify the
+ * data instead of assuming that it is wrong.
  */
 export class WriteWatch {
   readonly #fd: number
@@ -15,20 +17,27 @@ export class WriteWatch {
     this.#last = fstatSync(fd)
   }
 
-  /** Begins a change of the caller at once. Calls must not overlap. */
+  /**
+   * Runs one of the caller's own modifications, so that it is not mistaken for an outside change.
+   * `change` starts immediately. Calls must not overlap.
+   */
   async own(change: () => Promise<void>): Promise<void> {
     this.#compare()
     await change()
     this.#last = fstatSync(this.#fd)
   }
 
-  /** Whether somebody else has changed the file. */
+  /** Checks whether another program has modified the file. */
   isChanged(): boolean {
     this.#compare()
     return this.#isDisturbed
   }
 
-  /** Whether somebody else has changed the file, or has given its path to another one. @throws ENOENT if it was removed */
+  /**
+   * Checks whether another program has modified the file or replaced it with a different file at
+   * `path`.
+   * @throws ENOENT if the file was deleted
+   */
   isDisturbed(path: string | Buffer): boolean {
     return this.isChanged() || lstatSync(path).ino !== this.#last.ino
   }

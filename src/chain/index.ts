@@ -1,10 +1,12 @@
 /**
- * The history of the metadata. Each version is a Merkle tree with content-defined pages (a prolly tree), and versions
- * share the pages that didn't change. A chain of signed blocks names the roots of the trees.
+ * Data structures for the metadata history. Each version is a Merkle tree with content-defined
+ * pages (a prolly tree), and versions share their unchanged pages. A chain of signed blocks records
+ * the roots of the trees.
  *
- * Goals: equal rows have the same root on every node, in whatever order they were written; a new version
- * writes only pages that changed; this program and others detect every changed byte. Non-goals: databases,
- * peers, and the meaning of the rows. The caller provides the pages, and signs the texts.
+ * Goals: the same rows produce the same root on every node, regardless of the order in which they
+ * were written; a new version writes only the pages that changed; and both this program and
+ * third-party tools can detect any modified byte. Non-goals: databases, peers, and the meaning of
+ * the rows. The caller supplies the pages and signs the blocks.
  *
  * @example
  * const builder = new TreeBuilder(cutRule(secret), ({ name, bytes }) => pages.set(name, bytes))

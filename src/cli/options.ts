@@ -1,9 +1,12 @@
-/** Options that set settings, and parsers for the values of other options. */
+/** Command-line options that override settings, and parsers for the values of other options. */
 import { type Command, Option } from 'commander'
 import { parseDuration, parseSetting, parseSize, settingOf } from '../config/index.js'
 import { usageError } from './output/errors.js'
 
-/** An option that sets a setting. Default, validation and description come from the table of settings. */
+/**
+ * A command-line option that overrides a setting. Its default, validation and description come from
+ * the settings table.
+ */
 export class SettingOption extends Option {
   readonly key: string
 
@@ -26,7 +29,10 @@ export class SettingOption extends Option {
   }
 }
 
-/** The settings that were given as flags, by key. */
+/**
+ * Returns the settings that were passed as flags to a command or its parent commands, indexed by
+ * setting key.
+ */
 export function settingFlags(command: Command): Record<string, unknown> {
   const flags: Record<string, unknown> = {}
   for (let at: Command | null = command; at !== null; at = at.parent) {
@@ -39,6 +45,7 @@ export function settingFlags(command: Command): Record<string, unknown> {
   return flags
 }
 
+/** Returns an option parser that accepts an integer from `min` to `max`, inclusive. */
 export function wholeNumber(flag: string, min: number, max: number): (text: string) => number {
   return (text) => {
     const value = /^\d{1,9}$/.test(text) ? Number(text) : Number.NaN
@@ -47,7 +54,11 @@ export function wholeNumber(flag: string, min: number, max: number): (text: stri
   }
 }
 
-/** The version that a write expects, as `stat` shows it. @param what the entry, as in "the file" */
+/**
+ * Creates the option that makes a write conditional on the entry's version, as shown by `stat`.
+ *
+ * @param what how the help text refers to the entry, such as "the file"
+ */
 export function versionOption(what: string, flag = '--if-version'): Option {
   const doc = `only if ${what} still has this version, which stat shows; 0: only if nothing is there`
   return new Option(`${flag} <version>`, doc).argParser((text) => {
@@ -56,18 +67,22 @@ export function versionOption(what: string, flag = '--if-version'): Option {
   })
 }
 
-/** The value of {@link versionOption}, as a field of a request. */
+/**
+ * Converts the value of {@link versionOption} to a request's `version` field. Returns an empty
+ * object if the option wasn't given.
+ */
 export function expectedOf({ ifVersion }: { ifVersion?: unknown }): { version?: number } {
   return typeof ifVersion === 'number' ? { version: ifVersion } : {}
 }
 
-/** Reads an erasure code like `4+2`. */
+/** Parses an erasure code such as `4+2` into its numbers of data and parity shards. */
 export function erasureArgument(text: string): [data: number, parity: number] {
   const [, data, parity] = /^(\d{1,2})\+(\d)$/.exec(text) ?? []
   if (data !== undefined) return [Number(data), Number(parity)]
   throw badArgument('--erasure', text, 'an erasure code like 4+2')
 }
 
+/** Returns an option parser that converts a size such as `256KiB` to bytes. */
 export function sizeArgument(flag: string): (text: string) => number {
   return (text) => {
     const value = parseSize(text)
@@ -76,7 +91,9 @@ export function sizeArgument(flag: string): (text: string) => number {
   }
 }
 
-/** The options with which a node joins, or is changed later. */
+/**
+ * Adds the options that set a node's kind and capacity, which `cluster join` and `node set` share.
+ */
 export function nodeKindOptions(command: Command): Command {
   return command
     .option(
@@ -95,6 +112,10 @@ export function nodeKindOptions(command: Command): Command {
     )
 }
 
+/**
+ * Returns an option parser that converts a duration of at least one second, such as `1h`, to
+ * milliseconds.
+ */
 export function durationArgument(flag: string): (text: string) => number {
   return (text) => {
     const value = parseDuration(text)
@@ -107,10 +128,10 @@ const DATE = /^\d{4}-\d\d-\d\d$/
 const TIME = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)?$/
 
 /**
- * Reads a time, or a duration before now. Times without a zone are those of this machine, and a day begins at
- * midnight.
+ * Parses a date, a time, or a duration that counts back from now. A time without a zone is local
+ * time, and a date means midnight.
  *
- * @returns milliseconds since the epoch, or undefined
+ * @returns milliseconds since the Unix epoch, or undefined if the text is invalid
  */
 function parsePastTime(text: string): number | undefined {
   const agoMs = parseDuration(text)
@@ -121,23 +142,31 @@ function parsePastTime(text: string): number | undefined {
   return timeMs >= 0 ? timeMs : undefined
 }
 
-/** @throws INVALID_ARGUMENT for anything else, and for times in the future */
+/**
+ * Parses an option value that is a time in the past or a duration before now. Returns milliseconds
+ * since the Unix epoch.
+ *
+ * @throws INVALID_ARGUMENT if the value is invalid or in the future
+ */
 export function pastTime(flag: string, text: string): number {
   const timeMs = parsePastTime(text)
   if (timeMs !== undefined && timeMs <= Date.now()) return timeMs
   throw badArgument(flag, text, 'a time (2026-12-22 09:00), or how long ago (2h, 7d)')
 }
 
-/** Reads `--since`. A duration stays one, so that the node counts it back from the cluster's time. */
+/**
+ * Parses the value of `--since`. A duration is kept as a duration, so that the node can subtract it
+ * from the cluster's clock.
+ */
 export function sinceOf(text: string): { agoMs: number } | { sinceMs: number } {
   const agoMs = parseDuration(text)
   return agoMs === undefined ? { sinceMs: pastTime('--since', text) } : { agoMs }
 }
 
 /**
- * Reads `--at`.
+ * Parses the value of `--at`, which selects a point in the history.
  *
- * @returns the height or hash of a block as it was given, a time in ISO 8601, or `5000ms ago`
+ * @returns a block height or hash as given, an ISO 8601 time, or a duration such as `5000ms ago`
  */
 export function momentArgument(text: string): string {
   if (/^(\d{1,15}|[0-9a-f]{6,64})$/.test(text)) return text
@@ -156,7 +185,7 @@ function badArgument(flag: string, text: string, accepts: string): Error {
   return usageError(`bad value for ${flag}: ${JSON.stringify(text)}`, `accepted: ${accepts}`)
 }
 
-/** Adds the options that decide which credentials end with a removed node. */
+/** Adds the options that control which credentials are revoked when a node is removed. */
 export function removalOptions(command: Command): Command {
   return command
     .option(

@@ -1,11 +1,17 @@
-/** Reads answers from the terminal or from a pipe. */
+/** Prompts the user, and reads answers from the terminal or a pipe. */
 import { DpsError } from '../base/index.js'
 import type { CommandContext } from './api/context.js'
 
-/** More than any token needs. */
+/**
+ * Maximum number of characters to read while looking for the end of a line. This is far longer than
+ * any token.
+ */
 const LINE_CHARACTERS_MAX = 64 * 1024
 
-/** Reads one line from stdin. Secrets are read this way, because other users can see arguments. */
+/**
+ * Reads the first line from stdin, and then closes stdin. Secrets are read this way because other
+ * users can see command-line arguments.
+ */
 export async function firstLine({ io, signal }: CommandContext): Promise<string> {
   const { addAbortSignal } = await import('node:stream')
   let text = ''
@@ -21,11 +27,12 @@ export async function firstLine({ io, signal }: CommandContext): Promise<string>
 }
 
 /**
- * Asks on the terminal, or reads from a pipe without a prompt. Unlike {@link firstLine}, it leaves a terminal open for
- * further questions.
+ * Prompts on the terminal and returns the answer, or reads it from a pipe without a prompt. Unlike
+ * {@link firstLine}, it leaves the terminal open for more questions.
  *
- * @param isComplete reads further lines until it returns true. On a terminal, an empty line ends the answer too
- * @throws CANCELLED after Ctrl-C or Ctrl-D
+ * @param isComplete decides when a multi-line answer is complete. On a terminal, an empty line also
+ *   ends the answer
+ * @throws CANCELLED if the user presses Ctrl-C or Ctrl-D
  */
 export async function answerTo(
   { io: { stdin, stderr }, signal }: CommandContext,
@@ -37,12 +44,13 @@ export async function answerTo(
 ): Promise<string> {
   const { createInterface } = await import('node:readline')
   const isTerminal = stdin.isTTY === true
-  // With `terminal`, the echo is left to readline, which has no output here.
+  // In `terminal` mode, readline does the echoing. It has no output stream here, so a secret stays
+  // hidden.
   const lines = createInterface({ input: stdin, terminal: isTerminal && isSecret, signal })
   if (isTerminal) stderr.write(prompt)
   let text = ''
   try {
-    // A stream that has already ended would never close the interface.
+    // Skip a stream that has already ended, because it would never close the readline interface.
     for await (const line of stdin.readableEnded ? [] : lines) {
       text += `${line}\n`
       if (isComplete(text) || (isTerminal && line === '')) return text.trim()
@@ -57,12 +65,17 @@ export async function answerTo(
   }
 }
 
-/** Whether a person is there to answer questions. */
+/**
+ * Checks whether the command is interactive, which means that stdin is a terminal and `--json` is
+ * off.
+ */
 export function isAsked(context: CommandContext): boolean {
   return context.io.stdin.isTTY === true && !context.json
 }
 
-/** Makes a proposal on the terminal, which Enter accepts. Returns undefined if stdin is not a terminal. */
+/**
+ * Asks a yes/no question that defaults to yes. Returns undefined if the command isn't interactive.
+ */
 export async function isAccepted(
   context: CommandContext,
   question: string,
@@ -71,18 +84,19 @@ export async function isAccepted(
   return /^(y(es)?)?$/i.test(await answerTo(context, `${question} [Y/n] `))
 }
 
-/** Asks for a confirmation on the terminal. Returns false if stdin is not a terminal. */
+/** Asks a yes/no question that defaults to no. Returns false if the command isn't interactive. */
 export async function isConfirmed(context: CommandContext, question: string): Promise<boolean> {
   if (!isAsked(context)) return false
   return /^y(es)?$/i.test(await answerTo(context, `${question} [y/N] `))
 }
 
 /**
- * Says what a command will destroy, and asks whether to go on.
+ * Warns about the data that a command will destroy, and asks for confirmation.
  *
- * @param force true if the user has given `--force`. Then the warning is only printed
- * @param hint how to go on without a terminal
- * @throws FAILED_PRECONDITION unless the user agrees
+ * @param force true if the user passed `--force`, in which case the warning is printed without a
+ *   prompt
+ * @param hint explains how to proceed without a terminal
+ * @throws FAILED_PRECONDITION unless the user confirms
  */
 export async function confirmLoss(
   context: CommandContext,

@@ -1,4 +1,6 @@
-/** Runs one command: parses argv, loads the settings, calls the handler, reports errors. */
+/**
+ * Runs one command: parses the arguments, loads the settings, calls the handler and reports errors.
+ */
 import { setMaxListeners } from 'node:events'
 import { type Command, CommanderError } from 'commander'
 import { AssertionError, DpsError, shellWord, toDpsError } from '../base/index.js'
@@ -26,16 +28,23 @@ import { buildProgram, commandPath, type Invocation } from './program/program.js
 import { onlyReads } from './program/reading.js'
 import { pathOf } from './program/unknown-command.js'
 
-/** The abort reason if nobody reads stdout any more. */
+/** The abort reason used when the reader of stdout closes the pipe. */
 const READER_GONE = new DpsError('CANCELLED', 'the reader of the output has gone')
 
-/** The commands that need nothing of a data directory, or only end its node. Its format doesn't matter to them. */
+/**
+ * Matches the commands that skip the check of the data directory's format, because they don't use
+ * the directory or only stop its node.
+ */
 const FOR_ANY_FORMAT =
   /^(version|help|completion|demo|stop|umount|salvage|service remove|vault (restore|snapshots))$/
 
+/**
+ * Runs a command line and returns its exit code. Errors are printed to stderr instead of thrown.
+ * The first stop signal cancels the command, and a second one exits immediately.
+ */
 export async function run(argv: readonly string[], io: Io): Promise<number> {
   const controller = new AbortController()
-  // Each call in progress adds a listener, so many listeners are no leak.
+  // Every call in progress adds a listener, so a large number of listeners is not a leak.
   setMaxListeners(0, controller.signal)
   const out = new Output(io.stdout, (failure) => controller.abort(failure ?? READER_GONE))
   const err = new Output(io.stderr)
@@ -85,7 +94,10 @@ interface RunContext {
   style: Style
 }
 
-/** Reads from flags and environment how to print errors that occur before the settings are loaded. */
+/**
+ * Derives the error format from the raw flags and the environment, for errors that occur before the
+ * settings are loaded.
+ */
 function styleOf(argv: readonly string[], io: Io): Style {
   const end = argv.indexOf('--')
   const flags = end === -1 ? argv : argv.slice(0, end)
@@ -135,11 +147,12 @@ async function execute(invocation: Invocation, context: RunContext): Promise<num
   }
   const name = pathOf(command).join(' ')
   const nodeUrl = globals.node ?? io.env.DPS_NODE
-  // Pairs keep their state there, also if their node is elsewhere.
+  // Sync pairs keep their state in the data directory, even if their node is remote.
   const usesDataDir = !nodeUrl || name.startsWith('sync')
-  // Before the settings are read: those of another format may look invalid.
+  // Check the format before loading the settings, because settings in another format may look
+  // invalid.
   if (usesDataDir && !FOR_ANY_FORMAT.test(name)) await admitCommand(name, dataDirOf(source))
-  // Commands that correct the settings must also run if these are invalid.
+  // Commands that fix the settings must run even if the settings are invalid.
   const loaded: LoadedSettings = spec.lenient
     ? await loadSettingsWithSources(source).catch(() => loadDefaults(source))
     : await loadSettingsWithSources(source)
@@ -179,13 +192,19 @@ async function execute(invocation: Invocation, context: RunContext): Promise<num
   return code
 }
 
-/** Returns the option with which another command uses the same node. */
+/**
+ * Returns the `--node` or `--data-dir` option that another command needs to reach the same node, or
+ * an empty string if it needs none.
+ */
 function nodeFlag(url: string | undefined, env: NodeJS.ProcessEnv, dataDir: string): string {
   if (url !== undefined) return ` --node ${shellWord(url)}`
   return env.DPS_NODE ? '' : dataDirFlag(dataDir)
 }
 
-/** The node on another machine that the command is for. */
+/**
+ * Returns the remote node at `url` with its credentials from the environment, or undefined if no
+ * URL is given.
+ */
 function remoteOf(url: string | undefined, env: NodeJS.ProcessEnv): RemoteNode | undefined {
   if (!url) return undefined
   if (!isNodeUrl(url))
@@ -203,7 +222,7 @@ function remoteOf(url: string | undefined, env: NodeJS.ProcessEnv): RemoteNode |
   return { url, token, ca: ca || undefined, sharedKey: sharedKey || undefined }
 }
 
-/** Whether the command has this option, as its own or as a global one. */
+/** Checks whether a command accepts an option, either directly or as a global option. */
 function hasOption(command: Command, flag: string): boolean {
   for (let at: Command | null = command; at !== null; at = at.parent) {
     if (at.options.some(({ short, long }) => short === flag || long === flag)) return true
@@ -220,7 +239,10 @@ function report(thrown: unknown, context: Pick<RunContext, 'err' | 'style' | 'si
   return error.exitCode
 }
 
-/** Programming errors are also printed in one line. `--log-level debug` shows the stack. */
+/**
+ * Converts an error for reporting. Unexpected errors are also reduced to one line, with a hint that
+ * `--log-level debug` shows the stack trace.
+ */
 function describe(thrown: unknown): DpsError {
   const error = toDpsError(thrown)
   if (error.code !== 'INTERNAL' || thrown instanceof DpsError) return error

@@ -1,6 +1,6 @@
 /**
- * Calls whose answer is a stream of messages, in Connect's protocol over HTTP/1.1. Each message has a
- * byte of flags and its length before it. The last one is JSON, and has the error if there is one.
+ * Server-streaming calls in the Connect protocol over HTTP/1.1. Each message is prefixed with a
+ * flags byte and its length. The final message is JSON, and contains the error if the call failed.
  */
 import type { OutgoingHttpHeaders, RequestOptions } from 'node:http'
 import { DpsError } from '../base/index.js'
@@ -10,14 +10,17 @@ import { decode, encode, errorFromConnect } from './codec.js'
 const HEAD_BYTES = 5
 const END = 2
 
-/** The request of a call. Unary calls need it only behind a reverse proxy. */
+/**
+ * Builds the HTTP request for a Connect call. Unary calls are sent this way only when the node is
+ * behind a reverse proxy.
+ */
 export function connectRequest(
   method: Method,
   message: ApiMessage,
   { timeoutMs, headers }: Pick<ApiCallOptions, 'timeoutMs' | 'headers'>,
 ): RequestOptions & { body: Buffer } {
   const bytes = encode(method.input, message)
-  // The message of a unary call has no head.
+  // The message of a unary call has no envelope header.
   const head = Buffer.alloc(method.isStream ? HEAD_BYTES : 0)
   if (method.isStream) head.writeUInt32BE(bytes.byteLength, 1)
   const all: OutgoingHttpHeaders = {
@@ -30,7 +33,10 @@ export function connectRequest(
   return { method: 'POST', path: `/${method.path}`, headers: all, body }
 }
 
-/** Reads the messages of an answer. Throws the error that ended it. */
+/**
+ * Decodes the messages of a streaming response. Throws the error that ended the stream, or
+ * UNAVAILABLE if the stream was truncated.
+ */
 export async function* answersOf(
   { output }: Method,
   pieces: AsyncIterable<Uint8Array>,
@@ -65,18 +71,24 @@ export async function* answersOf(
   if (!isComplete) throw brokenOff()
 }
 
+/** Creates the error for a connection that closed in the middle of a response. */
 export function brokenOff(cause?: unknown): DpsError {
   return connectionClosed('before its answer was complete', cause)
 }
 
-/** @param when ends the sentence, or is empty */
+/**
+ * Creates the UNAVAILABLE error for a connection that the node closed.
+ *
+ * @param when a phrase to append to the message, or an empty string
+ */
 export function connectionClosed(when = '', cause?: unknown): DpsError {
-  // The link of a device knows why.
+  // A device's connection already reports a more specific reason.
   if (cause instanceof DpsError) return cause
   const message = `the node closed the connection ${when}`.trimEnd()
   return new DpsError('UNAVAILABLE', message, { reason: 'NODE_UNREACHABLE', cause })
 }
 
+/** Creates the error for a call that fails because the client has been closed. */
 export function clientClosed(): DpsError {
   return new DpsError('UNAVAILABLE', 'the client was closed', { reason: 'NODE_UNREACHABLE' })
 }

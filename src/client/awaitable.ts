@@ -1,11 +1,19 @@
-/** Lets `await` run a call that answers with a stream. A bare generator would never start. */
+/** Makes streaming calls awaitable. Awaiting a plain async generator would never start the call. */
 import { DpsError } from '../base/index.js'
 import type { Answers } from '../contract/index.js'
 
-/** Methods that go on until their caller, or a person with their first answer, ends them. */
+/**
+ * The streaming methods that don't finish on their own. They run until the caller cancels them, or
+ * until the user acts on their first response.
+ */
 const ENDLESS = ['followChanges', 'watchCluster', 'webLogin']
 
-/** @param method its name in the client */
+/**
+ * Wraps a response stream so that it can be either iterated over or awaited. Awaiting it collects
+ * all messages into an array, and rejects for a method that never finishes.
+ *
+ * @param method the name of the client method
+ */
 export function awaitable<T>(messages: AsyncIterable<T>, method = ''): Answers<T> {
   let all: Promise<T[]> | undefined
   const run = () => (all ??= collect(messages, method))

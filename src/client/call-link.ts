@@ -1,4 +1,4 @@
-/** The client side of a connection on which unary calls run at the same time. */
+/** The client side of a connection that multiplexes concurrent unary calls. */
 import { connect, type Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { ConnectionOptions } from 'node:tls'
@@ -14,22 +14,25 @@ import { connectionClosed } from './answer-stream.js'
 import { errorFromConnect } from './codec.js'
 
 export interface PendingCall {
-  /** For example `dps.api.v1.NodeService/Status`. */
+  /** The full method name, for example `dps.api.v1.NodeService/Status`. */
   readonly method: string
   readonly requestId: string
-  /** Empty: the node begins a new trace. */
+  /** The W3C trace context of the call. If it is empty, the node starts a new trace. */
   readonly traceparent: string
-  /** 0: no timeout. */
+  /** The call's timeout in milliseconds, or 0 for none. */
   readonly timeoutMs: number
-  /** Its buffer is freed when it was sent. */
+  /** The encoded request. Its buffer is freed once it has been sent. */
   readonly message: Uint8Array
   /**
-   * `bytes` are only valid until this returns. Either this or `onFailure` is called once, unless
-   * the call is cancelled.
+   * Called with the encoded response. `bytes` is valid only until this returns. Unless the call is
+   * cancelled, exactly one of this and `onFailure` is called, once.
    */
   onAnswer(bytes: Uint8Array): void
   onFailure(thrown: unknown): void
-  /** Called in place of both if an HTTP server has refused the connection. The call has not run. */
+  /**
+   * Called instead of `onAnswer` or `onFailure` if the other end turned out to be a plain HTTP
+   * server. The call has not been executed.
+   */
   onHttpOnly(): void
   /** The connection on which the call was sent. */
   link?: CallLink
@@ -40,26 +43,31 @@ export interface CallLinkInit {
   host: string
   port: number
   token: string
-  /** Undefined: without TLS. */
+  /** The TLS options, or undefined for an unencrypted connection. */
   tls?: ConnectionOptions | undefined
-  /** A new connection to use in place of one to `host`. */
+  /** A newly opened connection to use instead of dialing `host`. */
   socket?: Duplex | undefined
-  /** See `ApiClientInit`. */
+  /** Enables stale reads, and is called before each stale response. See `ApiClientInit`. */
   onStale?: ((since: string) => void) | undefined
 }
 
-// All sockets share this read buffer. Data that is needed later is copied.
+// All sockets share this read buffer, so any data that is needed later must be copied.
 const READ_BYTES = 64 * 1024
 let readBuffer: Buffer | undefined
 
-// Far larger than any answer of a node to one call.
+// This limit is far above the size of any real response to a single call.
 const ANSWER_BYTES_MAX = 256 * 1024 * 1024
 const ID_MAX = 0xffff_ffff
-// Ends calls without a deadline if the node's machine has disappeared, for example during a sleep.
+// TCP keepalive fails calls that have no deadline if the node's machine disappears, for example by
+// going to sleep.
 const KEEP_ALIVE = { keepAlive: true, keepAliveInitialDelay: 30_000 }
 
+/**
+ * One connection to a node, which multiplexes unary calls by id. When the connection fails, all of
+ * its pending calls fail.
+ */
 export class CallLink {
-  /** When the last bytes came from the node, by {@link uptimeMs}. 0: never. */
+  /** The {@link uptimeMs} at which data was last received from the node, or 0 if none has been. */
   heardAtMs = 0
   readonly #socket: Duplex & Partial<Pick<Socket, 'ref' | 'unref'>>
   readonly #writer: CallFrameWriter
@@ -67,7 +75,7 @@ export class CallLink {
   readonly #onStale: CallLinkInit['onStale']
   #nextId = 1
   #open = true
-  /** Why the server closed the connection, if it said so. */
+  /** The error that the server sent before closing the connection, if any. */
   #reason: unknown
 
   constructor({ host, port, token, tls, onStale, socket }: CallLinkInit) {
@@ -88,7 +96,7 @@ export class CallLink {
       },
     }
     const options = { host, port, noDelay: true, onread, ...KEEP_ALIVE }
-    // Most commands don't need TLS, and loading it makes their start slower.
+    // Load the TLS module lazily, because most commands don't need it and it slows their startup.
     this.#socket =
       socket?.on('data', (piece: Buffer) => this.#read(reader, piece, piece.byteLength)) ??
       (tls === undefined
@@ -97,7 +105,7 @@ export class CallLink {
     this.#writer = new CallFrameWriter(this.#socket, { onWritten: freeMemory })
     this.#socket.on('error', (error) => this.#end(error))
     this.#socket.on('close', () => this.#end(connectionClosed()))
-    // Sent before the connection is established, which saves a round trip.
+    // Queue the handshake before the connection is established, which saves a round trip.
     this.#socket.write(CALLS_PREFACE)
     this.#writer.write(KIND.hello, 0, Buffer.from(token))
     if (onStale !== undefined) this.#writer.write(KIND.acceptStale, 0)
@@ -105,16 +113,20 @@ export class CallLink {
     this.#socket.unref?.()
   }
 
-  /** Whether new calls can be sent. */
+  /** Whether the connection accepts new calls. */
   get open(): boolean {
     return this.#open
   }
 
-  /** Number of running calls. */
+  /** The number of calls in flight. */
   get size(): number {
     return this.#calls.size
   }
 
+  /**
+   * Assigns an id to a call and sends it. The connection keeps the process alive while any call is
+   * in flight.
+   */
   send(call: PendingCall): void {
     const id = this.#takeId()
     call.link = this
@@ -124,12 +136,18 @@ export class CallLink {
     this.#writer.write(KIND.call, id, callHead(call), call.message)
   }
 
+  /**
+   * Tells the node to cancel a call, whose callbacks are then never invoked. Does nothing if the
+   * call has already finished.
+   */
   cancel(call: PendingCall): void {
     if (call.id === undefined || this.#remove(call.id) !== call) return
     this.#writer.write(KIND.cancel, call.id)
   }
 
-  /** Accepts no new calls, and closes after the running ones. */
+  /**
+   * Stops accepting new calls, and closes the connection once the calls in flight have finished.
+   */
   closeWhenIdle(): void {
     this.#open = false
     if (this.#calls.size === 0) this.#socket.destroy()
@@ -148,7 +166,7 @@ export class CallLink {
     this.#calls.delete(id)
     if (this.#calls.size === 0) {
       this.#socket.unref?.()
-      // `end` first sends what is queued, such as the cancellation of this call.
+      // Use `end` because it first flushes queued frames, such as the cancellation of this call.
       if (!this.#open) this.#socket.end()
     }
     return call
@@ -203,7 +221,10 @@ function unknownProtocol(): DpsError {
   )
 }
 
-/** A monotonic clock. `performance` would make each command load a module of Node.js. */
+/**
+ * Returns the process uptime in milliseconds, as a monotonic clock. Using `performance` would make
+ * every command load another Node.js module.
+ */
 export function uptimeMs(): number {
   return 1000 * process.uptime()
 }

@@ -1,4 +1,4 @@
-/** Checks the certificate of a node on another machine. */
+/** Verifies the TLS certificate of a remote node. */
 import { createHash, X509Certificate } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { type ConnectionOptions, connect } from 'node:tls'
@@ -6,7 +6,11 @@ import { type AbortOptions, DpsError } from '../base/index.js'
 
 const TIMEOUT_MS = 10_000
 
-/** See `trustedBy`. */
+/**
+ * Returns TLS options that trust `ca`, which is either the path of a PEM file or the SHA-256
+ * fingerprint of the cluster's certificate authority. For a fingerprint, it fetches the authority's
+ * certificate from the node and verifies it. See `trustedBy`.
+ */
 export async function checkCertificate(
   url: string,
   ca: string,
@@ -27,14 +31,18 @@ export async function checkCertificate(
       },
     )
   }
-  // The authority signs only for members of its cluster, so any name of a member will do.
+  // Skip the host name check, because the authority issues certificates only to members of its
+  // cluster.
   return {
     ca: new X509Certificate(raw).toString(),
     checkServerIdentity: () => undefined,
   }
 }
 
-/** Asks for the certificate of the authority, and sends nothing else. */
+/**
+ * Fetches the issuer of a server's certificate with an unverified TLS handshake. No application
+ * data is sent.
+ */
 function authorityAt(
   address: ConnectionOptions,
   signal: AbortSignal | undefined,

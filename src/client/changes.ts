@@ -1,4 +1,7 @@
-/** Turns the pages of `FollowChanges` into single changes, with positions as text. */
+/**
+ * Flattens the pages of `FollowChanges` into individual changes, each with its position as a
+ * string.
+ */
 import { DpsError } from '../base/index.js'
 import type {
   EntryChange,
@@ -7,30 +10,35 @@ import type {
 } from '../contract/index.js'
 import { brokenOff } from './answer-stream.js'
 
-/** Options of `ApiClient.changes`. */
+/** Options for `ApiClient.changes`. */
 export interface ChangesOptions {
-  /** The `position` of the last change that was handled. @default now */
+  /**
+   * Resumes after this position, which is the `position` of the last change that you handled.
+   * @default now
+   */
   since?: string | undefined
-  /** Ends the loop, which then throws the signal's reason. */
+  /** Stops the iteration, which then throws the signal's reason. */
   signal?: AbortSignal | undefined
 }
 
 /**
- * A change of a file or folder. `reset` means that changes are missing here, for example after a restart or a restore of the node: read
- * again what you know.
+ * A change to a file or folder. The kind `reset` means that some changes were missed, for example
+ * because the node was restarted or restored, so you must re-read any state that you have cached.
  *
- * Store `position` to go on later. Then no change is missed, but those that arrived together with this one may come again.
+ * Save `position` in order to resume later. Delivery is then at least once: no change is missed,
+ * but changes that arrived in the same batch as this one may be repeated.
  */
 export type DriveChange = (EntryChange | { kind: 'reset' }) & { position: string }
 
-/** Changes in the order in which they were made. They can be iterated over once. */
+/** A stream of changes in the order in which they were made. It can be iterated over only once. */
 export interface DriveChanges extends AsyncIterable<DriveChange> {
-  /** The position before the first change. */
+  /** The position just before the first change in the stream. */
   readonly since: string
 }
 
 const POSITION = /^([^:]+):(\d+)(?::([^:]*))?$/
 
+/** Checks whether a string has the format of a change position, `clusterId:index[:epoch]`. */
 export const isPosition = (text: string) => POSITION.test(text)
 
 function textOf({ position }: FollowChangesResponse): string {
@@ -38,6 +46,12 @@ function textOf({ position }: FollowChangesResponse): string {
   return epoch ? `${clusterId}:${index}:${epoch}` : `${clusterId}:${index}`
 }
 
+/**
+ * Opens a stream of changes after `since`. Without `since`, it waits for the node to report the
+ * current position and starts there.
+ *
+ * @throws INVALID_ARGUMENT if `since` is not a valid position
+ */
 export async function openChanges(
   namespace: Pick<NamespaceServiceClient, 'followChanges'>,
   { since, signal }: ChangesOptions,
@@ -48,7 +62,7 @@ export async function openChanges(
   const request = since === undefined ? {} : { since: { clusterId, index: Number(index), epoch } }
   const pages = namespace.followChanges(request, { signal })[Symbol.asyncIterator]()
   if (since === undefined) {
-    // The first page tells only where the changes begin.
+    // The first page only reports the starting position.
     const first = await pages.next()
     if (first.done) throw brokenOff()
     since = textOf(first.value)

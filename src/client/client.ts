@@ -1,6 +1,21 @@
 /**
- * The API's client: unary calls share a connection, streams use Connect, file bytes use plain
- * HTTP.
+ * The client for a node's API, used by the CLI, the mount, devices and the public library.
+ *
+ * It uses three transports, all on the same port. Unary calls are multiplexed over one shared
+ * connection (`unary.ts`), and fall back to the Connect protocol if a reverse proxy in front of the
+ * node speaks only HTTP. Streaming calls use Connect over HTTP/1.1. File data uses plain HTTP
+ * requests, with range headers for partial reads. On a device, the `connect` option supplies the
+ * underlying connections in place of TCP.
+ *
+ * Startup time matters because every CLI command is a new process. The client connects on the first
+ * call, builds its service methods from a compact schema instead of the full protobuf descriptors,
+ * and loads the HTTP, TLS and local file modules only when it needs them.
+ *
+ * A failed call rejects with the reason of the caller's abort signal or with a `DpsError`. Errors
+ * from the node keep their code, reason and hint. Socket and TLS errors are translated into the
+ * same form, and a lost connection has the reason NODE_UNREACHABLE, so that callers can decide
+ * whether to retry. A download never ends silently short: its length is checked at the end, and the
+ * node reports an error that occurs after the headers in an HTTP trailer.
  */
 import type { Agent, ClientRequest, IncomingMessage, RequestOptions } from 'node:http'
 import type { Duplex, Readable } from 'node:stream'
@@ -56,142 +71,223 @@ import {
 import { UnaryClient } from './unary-client.js'
 import { UploadRequest } from './upload-request.js'
 
-/** Options of the constructor of {@link ApiClient}. `connect()` finds them by itself. */
+/** Options for the {@link ApiClient} constructor. `connect()` determines them automatically. */
 export interface ApiClientInit {
-  /** URL from `api.json`, for example `http://127.0.0.1:4180`. */
+  /** The node's URL, as found in `api.json`, for example `http://127.0.0.1:4180`. */
   url: string
-  /** Bearer token: the one in `api.json`, or one from `dps-node token create`. */
+  /** The bearer token, either from `api.json` or from `dps-node token create`. */
   token: string
-  /** How to check the certificate of the node, if its URL begins with `https`. */
+  /** TLS options for verifying the node's certificate. They apply only to an `https` URL. */
   tls?: ConnectionOptions | undefined
-  /** Opens a connection to the node in place of TCP. Errors of the socket that are `DpsError`s reach the caller. */
+  /**
+   * Opens a custom connection to the node instead of a TCP connection. If the socket fails with a
+   * `DpsError`, the caller receives it unchanged.
+   */
   connect?: (() => Duplex) | undefined
-  /** Sent with each call, so that the call can be found in the logs. 1 to 64 letters, digits, `.`, `_` and `-`. */
+  /**
+   * An id that is sent with each call so that the call can be found in the logs. It must consist of
+   * 1 to 64 letters, digits, `.`, `_` or `-`.
+   */
   requestId?: string
   /**
-   * Allows stale reads: answers from the node's own replica while it has no quorum. Called before each such answer.
-   * Changes after `since` (ISO 8601) may be missing in it.
+   * Enables stale reads, which the node serves from its local replica while it has no quorum. This
+   * function is called before each stale response, which may be missing changes made after `since`
+   * (ISO 8601).
    *
    * @default reads are linearizable, and fail without a quorum
    */
   onStale?: ((since: string) => void) | undefined
-  /** Called by {@link ApiClient.close}, to close what belongs to this client. */
+  /** Called by {@link ApiClient.close} to release resources that this client owns. */
   onClose?: (() => Promise<void>) | undefined
 }
 
-/** Options of {@link ApiClient.download}. Sizes and offsets are in bytes. */
+/** Options for {@link ApiClient.download}. Sizes and offsets are in bytes. */
 export interface DownloadOptions extends AbortOptions {
-  /** First byte to read. Past the end of the file nothing is read, which is not an error. @default 0 */
+  /**
+   * Offset of the first byte to read. An offset past the end of the file yields no data, and is not
+   * an error.
+   * @default 0
+   */
   offset?: number
-  /** Largest number of bytes to read. @default all */
+  /**
+   * Maximum number of bytes to read.
+   * @default all
+   */
   length?: number
-  /** The download fails when no peer answers for this long. @default 30_000 */
+  /**
+   * The download fails if no peer responds for this many milliseconds.
+   * @default 30_000
+   */
   timeoutMs?: number
-  /** Path below the CID, when the CID is a directory: one name for each level, like `['docs', 'a.txt']`. */
+  /**
+   * The path of a file inside the directory that the CID refers to, as an array of names such as
+   * `['docs', 'a.txt']`.
+   */
   path?: readonly string[]
 }
 
-/** A download that has begun. Iterate over `body`, or stop early, to free its connection. */
+/**
+ * A download in progress. To release its connection, read `body` to the end or stop iterating over
+ * it.
+ */
 export interface Download {
-  /** The content that is sent. Undefined if the answer doesn't tell it. */
+  /** The CID of the file being sent, or undefined if the response doesn't include it. */
   cid: string | undefined
-  /** Size of the whole file. */
+  /** Size of the whole file, in bytes. */
   sizeBytes: number
-  /** Size of `body`. */
+  /** Number of bytes in `body`. */
   lengthBytes: number
   /**
-   * The requested bytes in order, in pieces of any size. It can be read once. Rejects with the node's own error if the
-   * download can't continue, and with UNAVAILABLE if the connection breaks. Stopping early closes it.
+   * The requested bytes in order, in pieces of arbitrary size. It can be read only once. Iteration
+   * rejects with the node's error if the download can't continue, and with UNAVAILABLE if the
+   * connection is lost. Stopping early closes the connection.
    */
   body: AsyncIterable<Uint8Array>
 }
 
-/** Options of {@link ApiClient.publish}. */
+/** Options for {@link ApiClient.publish}. */
 export interface UploadOptions extends TransferOptions<PublishEvent> {
-  /** Name of the pin, and of the file in the `added` event. */
+  /** The name of the pin, which is also the file name in the `added` event. */
   name?: string
-  /** Size of all chunks, from 64 KiB to 4 MiB. It can change the CID. @default 256 KiB, more in large files */
+  /**
+   * The chunk size, from 64 KiB to 4 MiB. Changing it can change the CID.
+   * @default 256 KiB, more in large files
+   */
   chunkSizeBytes?: number
   /**
-   * `fixed` cuts at offsets. `fastcdc` cuts by content (Xia et al., USENIX ATC 2016), and takes no `chunkSizeBytes`.
-   * Changes the CID. @default 'fixed'
+   * The chunking algorithm, which affects the CID. `fixed` splits at fixed offsets. `fastcdc` uses
+   * content-defined chunking (Xia et al., USENIX ATC 2016), and can't be combined with
+   * `chunkSizeBytes`.
+   * @default 'fixed'
    */
   chunker?: api.Chunker
-  /** Only computes the CID, and stores nothing. */
+  /** Computes the CID without storing anything. */
   onlyHash?: boolean
-  /** Stores the file without a pin, so garbage collection may free it. */
+  /** Stores the file without pinning it, so garbage collection may delete it. */
   noPin?: boolean
-  /** Number of copies to create on other peers. @default 0 */
+  /**
+   * Number of copies to create on other peers.
+   * @default 0
+   */
   replicate?: number
-  /** The pin expires after this time. @default never */
+  /**
+   * Time, in milliseconds, after which the pin expires.
+   * @default never
+   */
   ttlMs?: number
-  /** Also publishes the entries of a folder whose names begin with a dot, unless a `.dpsignore` lists them. @default false */
+  /**
+   * Includes a folder's hidden entries (names that start with a dot), unless a `.dpsignore` file
+   * excludes them.
+   * @default false
+   */
   hidden?: boolean
 }
 
-/** Options of {@link ApiClient.put}. For `chunkSizeBytes` and `chunker` see {@link UploadOptions}. A folder's entries keep their own names and attributes. */
+/**
+ * Options for {@link ApiClient.put}. See {@link UploadOptions} for `chunkSizeBytes` and `chunker`.
+ * The entries of a folder keep their own names and attributes.
+ */
 export interface PutUploadOptions extends TransferOptions<PutEvent> {
-  /** Name of a policy, like `2-copies` or `4+2`. */
+  /** The name of the storage policy, such as `2-copies` or `4+2`. */
   policy?: string
   chunkSizeBytes?: number
   chunker?: api.Chunker
-  /** POSIX permission bits, like `0o644`. @default those of a local file */
+  /**
+   * POSIX permission bits, such as `0o644`.
+   * @default those of a local file
+   */
   mode?: number
   uid?: number
   gid?: number
-  /** Modification time in nanoseconds since the epoch. @default that of a local file, else now */
+  /**
+   * Modification time in nanoseconds since the Unix epoch.
+   * @default that of a local file, else now
+   */
   mtimeNs?: bigint
-  /** Milliseconds after which the file expires. */
+  /** Time, in milliseconds, after which the file expires. */
   ttlMs?: number
-  /** Name of the file when the path is a directory. */
+  /** The file name to use if the destination path is a directory. */
   name?: string
-  /** The version that the entry must have (compare-and-swap). 0: the path must not exist. @default any */
+  /**
+   * The version that the existing entry must have (compare-and-swap), or 0 if the path must not
+   * exist.
+   * @default any
+   */
   version?: number
 }
 
-/** What {@link ApiClient.publish} has stored. */
+/** The result of {@link ApiClient.publish}. */
 export interface PublishResult extends Omit<api.PublishSummary, 'root' | 'failed'> {
-  /** Any peer that can reach the node can read the content by this CID. */
+  /**
+   * The CID of the published file or folder. Any peer that can reach the node can read it by this
+   * CID.
+   */
   cid: string
 }
 
-/** What {@link ApiClient.put} has stored. */
+/** The result of {@link ApiClient.put}. */
 export interface PutResult extends Omit<api.PutSummary, 'failed'> {
-  /** Of the file. Empty for a folder. */
+  /** The CID of the stored file, or an empty string for a folder. */
   cid: string
-  /** Of the file, for {@link PutUploadOptions.version}. 0 for a folder. */
+  /**
+   * The version of the stored file, for use as {@link PutUploadOptions.version}. It is 0 for a
+   * folder.
+   */
   version: number
 }
 
-/** Options of {@link ApiClient.read} and {@link ApiClient.readStream}. */
+/** Options for {@link ApiClient.read} and {@link ApiClient.readStream}. */
 export interface ReadFileOptions extends Omit<DownloadOptions, 'path'> {
-  /** Called for each piece that arrives. If it throws, the download fails with that error. */
+  /** Called each time data arrives. If it throws, the download fails with that error. */
   onProgress?: ((progress: TransferProgress) => void) | undefined
 }
 
-/** Options of {@link ApiClient.save}. */
+/** Options for {@link ApiClient.save}. */
 export interface SaveFileOptions extends ReadFileOptions {
-  /** Replaces a local file that exists. @default false */
+  /**
+   * Overwrites the local file if it already exists.
+   * @default false
+   */
   force?: boolean
 }
 
-/** Lets an upload keep its progress, and end if the node is silent for a minute. It needs `sizeBytes`. */
+/**
+ * Options that make an upload resumable. Such an upload requires `sizeBytes`, and times out if the
+ * node doesn't respond for a minute.
+ */
 export interface DraftOptions {
-  /** Any text that the next attempt for the same path has too. `sync.listDraft` tells which chunks have arrived. */
+  /**
+   * An arbitrary name for the partial upload, which a retry for the same path must reuse.
+   * `sync.listDraft` reports which chunks have arrived.
+   */
   draft?: string | undefined
-  /** The `token` of that list, if the parts name its chunks. */
+  /**
+   * The `token` returned by `sync.listDraft`. It is required if the parts refer to chunks from that
+   * list.
+   */
   kept?: string | undefined
 }
 
-/** Like `ApplyChangesRequest`, for one file. */
+/** The single-file equivalent of `ApplyChangesRequest`. */
 export interface UploadChangeRequest extends DraftOptions {
-  /** A random text of up to 128 characters. Changes with the same text are one change for `undo`. */
+  /**
+   * A random id of up to 128 characters. `undo` treats all changes with the same id as one change.
+   */
   pass?: string | undefined
-  /** A log position from an earlier answer. The call fails with ABORTED unless it is in the cluster's past. */
+  /**
+   * A log position from an earlier response. The call fails with ABORTED if the position isn't part
+   * of the cluster's history, as happens after a rollback.
+   */
   seen?: { clusterId: string; index: number; epoch: string } | undefined
-  /** Size of the whole file. With it, a quota refuses the file before its bytes are sent. */
+  /**
+   * Size of the whole file, in bytes. It lets the node reject a file that exceeds a quota before
+   * the data is sent.
+   */
   sizeBytes?: number | undefined
-  /** See `SyncChange` in `protos/dps/api/v1/sync.proto`. `kind` is not sent: the change is always a file. */
+  /**
+   * The change to apply; see `SyncChange` in `protos/dps/api/v1/sync.proto`. `kind` is not sent,
+   * because the change is always a file.
+   */
   change: {
     kind?: api.SyncChangeKind
     path: string
@@ -203,7 +299,10 @@ export interface UploadChangeRequest extends DraftOptions {
   }
 }
 
-/** What the system says while this machine or that of the node is off the network. */
+/**
+ * The system error codes that mean this machine or the node's machine is disconnected from the
+ * network.
+ */
 const NO_WAY: ReadonlySet<string> = new Set([
   'ENETDOWN',
   'ENETUNREACH',
@@ -218,53 +317,66 @@ const NO_WAY: ReadonlySet<string> = new Set([
 
 const IPFS_PREFIX = /^(?:\/ipfs\/|ipfs:\/\/)/
 
-/** A node allows 128 connections for all devices of a person. */
+/**
+ * Socket limits for a device's HTTP agent. They are low because a node allows only 128 connections
+ * across all of a user's devices.
+ */
 const CARRIED_SOCKETS = { keepAlive: true, maxSockets: 32, maxFreeSockets: 8 }
 
 /**
- * The client of a node's API. It connects at the first call. Call {@link close} at the end.
+ * A client for a node's API. It connects on the first call. Call {@link close} when you are done.
  *
- * Each service has the methods of its definition in `protos/dps/api/v1/` (see docs/reference/api.md). A method takes the request
- * and, optionally, `{ signal, timeoutMs }`. It returns a promise, or `Answers` if it streams: await them, or iterate over them.
+ * Each service has the methods defined in `protos/dps/api/v1/` (see docs/reference/api.md). A
+ * method takes the request and, optionally, `{ signal, timeoutMs }`. A unary method returns a
+ * promise. A streaming method returns `Answers`, which you can await or iterate over.
  *
- * Every call rejects with the reason of its signal, or with a `DpsError`. That is the node's own error, or:
- * - UNAVAILABLE with the reason NODE_UNREACHABLE if the node can't be reached, or either side closes the connection
- * - UNAUTHENTICATED if the node refuses the token, or its certificate is not trusted
- * - DEADLINE_EXCEEDED if the node works, or is silent, for longer than the `timeoutMs` of a service's method.
- *   A method that stores bytes may work for longer, while it waits for room
+ * A failed call rejects with the reason of its signal, or with a `DpsError` that is either the
+ * node's own error or one of these:
+ * - UNAVAILABLE with the reason NODE_UNREACHABLE if the node is unreachable, or either side closes
+ *   the connection
+ * - UNAUTHENTICATED if the node rejects the token, or its certificate is not trusted
+ * - DEADLINE_EXCEEDED if a service method doesn't finish within its `timeoutMs`, whether the node
+ *   is busy or unresponsive. A method that stores data may take longer while it waits for free
+ *   space
  */
 export class ApiClient {
-  /** The node's URL, without a slash at the end. */
+  /** The node's URL, without a trailing slash. */
   readonly url: string
-  /** The node itself: its id, status, peers and diagnostics. */
+  /** Methods for the node itself: its id, status, peers and diagnostics. */
   readonly node: api.NodeServiceClient
-  /** Contents by their CIDs: publishing, fetching, pins, garbage collection and verification. */
+  /**
+   * Methods for data addressed by CID: publishing, fetching, pinning, garbage collection and
+   * verification.
+   */
   readonly content: api.ContentServiceClient
-  /** Shows and changes the cluster. */
+  /** Methods for inspecting and changing the cluster's membership. */
   readonly cluster: api.ClusterServiceClient
-  /** Files and folders by their paths. */
+  /** Methods for files and folders addressed by path. */
   readonly namespace: api.NamespaceServiceClient
-  /** The history of the metadata: its signed blocks. */
+  /** Methods for the metadata history, which is a chain of signed blocks. */
   readonly history: api.HistoryServiceClient
-  /** People, tokens and browser logins. */
+  /** Methods for users, tokens and browser logins. */
   readonly access: api.AccessServiceClient
-  /** Computers that use the drive without being members. */
+  /** Methods for devices, which are computers that use the drive without being cluster members. */
   readonly devices: api.DeviceServiceClient
-  /** Lists, adds and retires the disks of the node. */
+  /** Methods for listing, adding and retiring the node's disks. */
   readonly disks: api.DiskServiceClient
-  /** Encrypted copies of the cluster in an S3 store or a folder. */
+  /** Methods for vaults, which are encrypted backups of the cluster in an S3 bucket or a folder. */
   readonly vaults: api.VaultServiceClient
-  /** Fault tolerance: reports how many nodes may fail, and lists and drains nodes. */
+  /**
+   * Methods for fault tolerance: reporting how many node failures the cluster can tolerate, and
+   * listing and draining nodes.
+   */
   readonly durability: api.DurabilityServiceClient
-  /** An overview of the whole cluster, for dashboards. */
+  /** Methods that provide an overview of the whole cluster, for dashboards. */
   readonly monitor: api.MonitorServiceClient
-  /** Lists and restores past versions. */
+  /** Methods for listing and restoring earlier versions. */
   readonly versions: api.VersionsServiceClient
-  /** Open files: reads and writes at any offset. */
+  /** Methods for opening files, and for reading and writing them at any offset. */
   readonly edit: api.EditServiceClient
-  /** Access keys for S3 clients. */
+  /** Methods for managing S3 access keys. */
   readonly s3: api.S3ServiceClient
-  /** The calls that keep a local folder and a folder of the cluster equal. */
+  /** Methods that keep a local folder in sync with a folder on the drive. */
   readonly sync: api.SyncServiceClient
   readonly #headers: Record<string, string>
   readonly #unary: UnaryClient
@@ -273,7 +385,10 @@ export class ApiClient {
   readonly #connect: ApiClientInit['connect']
   readonly #onClose: ApiClientInit['onClose']
   #agent: Agent | undefined
-  /** How often {@link close} was called. A later call connects again. */
+  /**
+   * Number of times {@link close} has been called. It lets a request detect a close that raced with
+   * it, while later calls simply reconnect.
+   */
   #closings = 0
 
   constructor({ url, token, requestId, tls = {}, onStale, onClose, connect }: ApiClientInit) {
@@ -282,7 +397,7 @@ export class ApiClient {
     this.#onStale = onStale
     this.url = url.replace(/\/$/, '')
     const { hostname, protocol } = new URL(this.url)
-    // A proxy chooses its certificate by this name (SNI), which must not be an IP address.
+    // A proxy selects its certificate by the server name (SNI), which must not be an IP address.
     const servername = /^[\d.]+$|^\[/.test(hostname) ? {} : { servername: hostname }
     this.#tls = protocol === 'https:' ? { ...servername, ...tls } : undefined
     this.#headers = {
@@ -318,8 +433,8 @@ export class ApiClient {
   }
 
   /**
-   * Returns the methods of a service. They reject with `DpsError`, or with the reason of the caller's
-   * signal.
+   * Builds the client methods for a service. They reject with a `DpsError`, or with the reason of
+   * the caller's signal.
    */
   #clientOf<C>(service: Parameters<typeof clientMethodsOf>[0]): C {
     const client: Record<string, unknown> = {}
@@ -359,7 +474,7 @@ export class ApiClient {
     message: ApiMessage,
     { signal: given, timeoutMs, headers }: ApiCallOptions = {},
   ): AsyncGenerator<ApiMessage, void, void> {
-    // Ends the call also when the caller stops iterating.
+    // This controller also cancels the call if the caller stops iterating.
     const controller = childController(given)
     const { signal } = controller
     try {
@@ -376,19 +491,23 @@ export class ApiClient {
   }
 
   /**
-   * Returns the bytes of a file. They must fit into memory: for large files use {@link readStream} or {@link save}.
+   * Reads a whole file into memory. For large files, use {@link readStream} or {@link save}.
    *
-   * @param file a path in the cluster, like `/photos/a.jpg`, or a CID. Names may follow the CID of a folder: `<cid>/a.jpg`
-   * @throws NOT_FOUND if the path doesn't exist or no peer has the content, FAILED_PRECONDITION for the path of a folder,
-   * INVALID_ARGUMENT for the CID of a folder or a malformed one, UNAVAILABLE if the peers that have the content can't be reached
+   * @param file a path on the drive, such as `/photos/a.jpg`, or a CID. A folder's CID can be
+   *   followed by a path: `<cid>/a.jpg`
+   * @throws NOT_FOUND if the path doesn't exist or no peer has the file, FAILED_PRECONDITION if the
+   *   path is a folder, INVALID_ARGUMENT if the CID is malformed or refers to a folder, UNAVAILABLE
+   *   if the peers that have the file are unreachable
    */
   async read(file: string, options: ReadFileOptions = {}): Promise<Buffer> {
     return Buffer.concat(await (await this.readStream(file, options)).toArray())
   }
 
   /**
-   * Like {@link read}, and resolves as soon as the file is found. Read the stream to its end, or destroy it. If bytes are
-   * missing, it emits an error and doesn't end. `Readable.toWeb` makes a web stream of it.
+   * Opens a file as a readable stream, and resolves as soon as the file is found. It takes the same
+   * arguments as {@link read}. Read the stream to the end or destroy it. If any data is missing,
+   * the stream emits an error instead of ending. Use `Readable.toWeb` to convert it to a web
+   * stream.
    */
   async readStream(file: string, options: ReadFileOptions = {}): Promise<Readable> {
     const [cid = '', ...path] = file.replace(IPFS_PREFIX, '').split('/')
@@ -401,10 +520,10 @@ export class ApiClient {
   }
 
   /**
-   * Like {@link read}, into a file of this machine. The file appears whole or not at all, and is on the disk when the call
-   * resolves.
+   * Downloads a file to the local file system; see {@link read} for the forms of `file`. The local
+   * file appears atomically, and has been flushed to disk when the call resolves.
    *
-   * @param localPath the file to create, in a folder that exists
+   * @param localPath the file to create, in an existing folder
    * @throws ALREADY_EXISTS if `localPath` exists, unless `options.force` is set
    */
   async save(file: string, localPath: string, options: SaveFileOptions = {}): Promise<void> {
@@ -413,11 +532,13 @@ export class ApiClient {
   }
 
   /**
-   * Downloads a file by its CID, and tells its size. Resolves when the node has found the content.
+   * Starts downloading a file by its CID. Resolves with its size and body once the node has found
+   * the file.
    *
-   * @param cid as text: bare, `/ipfs/<cid>` or `ipfs://<cid>`
-   * @throws INVALID_ARGUMENT for a malformed CID or a directory, NOT_FOUND if no peer has the content or `options.path`
-   * doesn't exist, UNAVAILABLE if the peers that have it can't be reached
+   * @param cid a bare CID, `/ipfs/<cid>` or `ipfs://<cid>`
+   * @throws INVALID_ARGUMENT if the CID is malformed or refers to a directory, NOT_FOUND if no peer
+   *   has the file or `options.path` doesn't exist, UNAVAILABLE if the peers that have it are
+   *   unreachable
    */
   async download(cid: string, options: DownloadOptions = {}): Promise<Download> {
     const { timeoutMs, path = [] } = options
@@ -426,13 +547,15 @@ export class ApiClient {
   }
 
   /**
-   * Like {@link download}, for a file of the namespace.
+   * Starts downloading a file by its path. Otherwise it behaves like {@link download}.
    *
-   * @param path in the cluster, like `/photos/a.jpg`
-   * @param options.stale reads the node's own replica, in which the latest changes may be missing
-   * @param options.at the height of a history block: reads the file as it was in this block
-   * @param options.cid the content that the file must have, in the form of `formatCid`
-   * @throws NOT_FOUND if the path doesn't exist, FAILED_PRECONDITION if the file has another content than `options.cid`
+   * @param path a path on the drive, such as `/photos/a.jpg`
+   * @param options.stale reads from the node's local replica, which may be missing the latest
+   *   changes
+   * @param options.at the height of a history block, to read the file as it was in that block
+   * @param options.cid the CID that the file must have, as formatted by `formatCid`
+   * @throws NOT_FOUND if the path doesn't exist, FAILED_PRECONDITION if the file's CID differs from
+   *   `options.cid`
    */
   async downloadPath(
     path: string,
@@ -451,15 +574,14 @@ export class ApiClient {
     const headers: Record<string, string> = { [ACCEPT_ERROR_HEADER]: 'accept' }
     if (cid !== undefined) headers['if-match'] = `"${cid}"`
     const ranged = offset > 0 || length !== undefined
-    // A range of zero bytes can't be written, so the first byte is requested. Its answer also has
-    // the size.
+    // HTTP can't express an empty range, so request one byte. The response still reports the size.
     const last = length === undefined ? '' : offset + Math.max(length, 1) - 1
     if (ranged) headers.range = `bytes=${offset}-${last}`
     const send = (method: string) =>
       this.#send({ path: url, method, headers, ...(signal && { signal }) })
     const hasFailed = ({ statusCode }: IncomingMessage) => ![200, 206, 416].includes(statusCode!)
     let response = await send(length === 0 ? 'HEAD' : 'GET')
-    // The answer to HEAD lacks the error.
+    // A HEAD response has no body, so repeat the request with GET to obtain the error.
     if (length === 0 && hasFailed(response.resume())) response = await send('GET')
     const { statusCode } = response
     if (hasFailed(response)) {
@@ -505,15 +627,20 @@ export class ApiClient {
   }
 
   /**
-   * Publishes a file or folder, so that other peers can read it by its CID. Resolves when the bytes are durable.
+   * Publishes a file or folder so that other peers can read it by its CID. Resolves once the data
+   * is durably stored.
    *
-   * Nothing is published if the source fails, or `signal` aborts before all bytes are sent. The hidden entries of a
-   * folder, and those that a `.dpsignore` in it lists, are not published; `excluded` in the result reports them.
+   * Nothing is published if the source fails, or if `signal` aborts before all data is sent. A
+   * folder's hidden entries, and entries listed in a `.dpsignore` file inside it, are not
+   * published; they are reported in the result's `excluded` field.
    *
-   * @throws NOT_FOUND for a folder if the node runs version 0.2.0, which would publish all its entries.
-   * FAILED_PRECONDITION if a `.dpsignore` can't be read. INVALID_ARGUMENT for a wrong source or option, RESOURCE_EXHAUSTED if the node's disk is full, and the error of
-   * the source as a `DpsError`. FAILED_PRECONDITION if entries of a folder were left out, or changed while they were read:
-   * the others are stored
+   * @throws INVALID_ARGUMENT if the source or an option is invalid
+   * @throws RESOURCE_EXHAUSTED if the node's disk is full
+   * @throws FAILED_PRECONDITION if a `.dpsignore` file can't be read, or if some entries of a
+   *   folder were skipped or changed while being read. In the latter case, the other entries are
+   *   stored
+   * @throws NOT_FOUND for a folder if the node runs version 0.2.0, which can't exclude entries
+   * @throws any error of the source, as a `DpsError`
    */
   async publish(source: UploadSource, options: UploadOptions = {}): Promise<PublishResult> {
     const { bytes, folder, sizeBytes, name } = await openSource(source)
@@ -539,11 +666,13 @@ export class ApiClient {
   }
 
   /**
-   * Stores a file or folder at a path of the cluster, and replaces a file that is there. Resolves and fails like
-   * {@link publish}.
+   * Stores a file or folder at a path on the drive, replacing any existing file. It resolves and
+   * fails in the same way as {@link publish}.
    *
-   * @param path like `/photos/a.jpg`. If it ends with a slash, a local file or folder goes into it
-   * @throws ALREADY_EXISTS if `options.version` is 0 and the path exists, ABORTED if the entry has another version
+   * @param path the destination, such as `/photos/a.jpg`. If it ends with a slash, a local file or
+   *   folder is stored inside it
+   * @throws ALREADY_EXISTS if `options.version` is 0 and the path exists, ABORTED if the entry has
+   *   a different version
    */
   async put(
     source: UploadSource,
@@ -576,16 +705,19 @@ export class ApiClient {
   }
 
   /**
-   * Follows the changes of all files and folders that the caller may read. Iterate over the result. Or await it first:
-   * then the loop gets every change that is made from that moment on.
+   * Streams the changes to all files and folders that the caller is allowed to read. You can
+   * iterate over the result directly. If you await it first, the loop is guaranteed to see every
+   * change made from that moment on.
    *
-   * The loop ends with `break`, or throws when `signal` aborts or the connection ends. Go on with `options.since`.
+   * The loop runs until you `break`. It throws if `signal` aborts or the connection is lost, and
+   * you can then resume with `options.since`.
    *
-   * @throws INVALID_ARGUMENT if `options.since` is no position
+   * @throws INVALID_ARGUMENT if `options.since` is not a valid position
    */
   changes(options: ChangesOptions = {}): Promise<DriveChanges> & AsyncIterable<DriveChange> {
     const opening = openChanges(this.namespace, options)
-    // The loop may begin later. An unhandled rejection would end the process.
+    // The caller may start iterating later, and an unhandled rejection in the meantime would crash
+    // the process.
     opening.catch(() => {})
     return Object.assign(opening, {
       async *[Symbol.asyncIterator]() {
@@ -595,12 +727,16 @@ export class ApiClient {
   }
 
   /**
-   * Like {@link put}, for a file that can be read again. If the upload is interrupted, the node keeps its chunks. It answers
-   * with events, like `namespace.putPath`.
+   * Uploads a file as a resumable variant of {@link put}, for a source that can be read again. If
+   * the upload is interrupted, the node keeps the chunks that it received. It returns a stream of
+   * events, as `namespace.putPath` does.
    *
-   * @param parts new bytes, which must not change afterwards, and chunks of the draft
-   * @param options with the fields of a position if the put is repeated. See `since` in `PutPathRequest`
-   * @throws FAILED_PRECONDITION if a chunk of the draft can't be read: then send only bytes
+   * @param parts new data, which must not be modified afterwards, and references to chunks of the
+   *   draft
+   * @param options includes the fields of a log position if this is a retry. See `since` in
+   *   `PutPathRequest`
+   * @throws FAILED_PRECONDITION if a chunk of the draft is unreadable, in which case retry with
+   *   data only
    */
   putParts(
     parts: AsyncIterable<UploadPart>,
@@ -615,12 +751,13 @@ export class ApiClient {
   }
 
   /**
-   * Like `sync.applyChanges`, for one file of any size. If `parts` throws, nothing is changed, and the call rejects with
-   * that error.
+   * Applies a change to one file of any size, as the streaming equivalent of `sync.applyChanges`.
+   * If `parts` throws, nothing is changed and the call rejects with that error.
    *
-   * @param parts new bytes, which must not change afterwards, and ranges of the version that is replaced. Ranges cost
-   * nothing where they consist of whole chunks. The change fails with FAILED_PRECONDITION if that version can't be read
-   * now: then send only bytes
+   * @param parts new data, which must not be modified afterwards, and ranges to reuse from the
+   *   version being replaced. Reusing whole chunks costs nothing. The change fails with
+   *   FAILED_PRECONDITION if that version is currently unreadable, in which case retry with data
+   *   only
    */
   async uploadChange(
     { pass, seen, sizeBytes, change, draft, kept }: UploadChangeRequest,
@@ -690,7 +827,8 @@ export class ApiClient {
       }
     } catch (thrown) {
       if (signal?.aborted) throw signal.reason
-      // A source that comes over the network fails with the same codes as the connection to the node.
+      // Check the source first, because a network source fails with the same error codes as the
+      // connection to the node.
       throw upload.sourceError === undefined
         ? this.#explain(thrown)
         : toDpsError(upload.sourceError)
@@ -700,31 +838,33 @@ export class ApiClient {
   }
 
   /**
-   * Closes the connections. Unary calls on the shared connection finish first. Calls over HTTP, such as streams,
-   * uploads and downloads, are broken off with UNAVAILABLE.
+   * Closes all connections. Unary calls on the shared connection finish first. HTTP calls, such as
+   * streams, uploads and downloads, are aborted with UNAVAILABLE.
    */
   async close(): Promise<void> {
     this.#closings++
     this.#unary.close()
-    // Otherwise these calls would blame the node.
+    // Destroy the sockets with a specific error, because these calls would otherwise report that
+    // the node closed the connection.
     for (const socket of Object.values(this.#agent?.sockets ?? {}).flat())
       socket?.on('error', () => {}).destroy(clientClosed())
     this.#agent?.destroy()
     await this.#onClose?.()
   }
 
-  /** Calls {@link close} at the end of a block with `await using`. */
+  /** Calls {@link close} when an `await using` block exits. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close()
   }
 
   async #request(options: RequestOptions): Promise<ClientRequest> {
     const closings = this.#closings
-    // Loaded at the first request, because most commands make none.
+    // Load the HTTP module lazily, because most commands make no HTTP requests.
     const { Agent, request } = await (this.#tls ? import('node:https') : import('node:http'))
     if (closings !== this.#closings) throw clientClosed()
     const connect = this.#connect
-    // Further calls wait, because a node closes connections when there are too many.
+    // Queue requests beyond the socket limit, because a node closes connections when there are too
+    // many.
     this.#agent ??=
       connect === undefined
         ? new Agent({ keepAlive: true, maxSockets: 128 })
@@ -735,7 +875,7 @@ export class ApiClient {
     return request({
       ...this.#tls,
       ...options,
-      // URL keeps the brackets of IPv6 addresses.
+      // `URL` keeps the brackets around IPv6 addresses, so strip them.
       host: hostname.replace(/^\[|\]$/g, ''),
       port,
       agent: this.#agent,
@@ -748,11 +888,12 @@ export class ApiClient {
       const message = await this.#request(options)
       const response = await new Promise<IncomingMessage>((resolve, reject) => {
         message.once('response', (response) => {
-          // Node.js would end the response only with "aborted".
+          // Forward the error, because Node.js would otherwise fail the response with a generic
+          // "aborted".
           message.once('error', (error) => error instanceof DpsError && response.destroy(error))
           resolve(response)
         })
-        // Stays registered: a later error without a listener would end the process.
+        // Keep this listener registered, because a later unhandled error would crash the process.
         message.on('error', reject)
         message.end(body)
       })
@@ -765,7 +906,8 @@ export class ApiClient {
   }
 
   /**
-   * Converts an error into the node's own one, or into a description of the connection's failure.
+   * Converts an error to a `DpsError`: either the node's own error, or one that describes why the
+   * connection failed.
    */
   #explain(thrown: unknown): DpsError {
     const errno = thrown instanceof Error ? (thrown as NodeJS.ErrnoException).code : undefined
@@ -809,10 +951,10 @@ async function failureOf(response: IncomingMessage): Promise<DpsError> {
     if (isFailure(value)) return errorFromJson(value.error)
     if (isConnectFailure(value)) return errorFromConnect(value)
   } catch {
-    // The answer did not come from a node. It is reported below.
+    // The response didn't come from a node. It is reported below.
   }
   const what = `HTTP ${response.statusCode}: ${text.slice(0, 200)}`
-  // A proxy answers like this while the node behind it restarts.
+  // A reverse proxy returns these statuses while the node behind it is restarting.
   if ([502, 503, 504].includes(response.statusCode!))
     return new DpsError('UNAVAILABLE', `the node is away: ${what}`, { reason: 'NODE_UNREACHABLE' })
   return new DpsError('INTERNAL', `the node answered with ${what}`)

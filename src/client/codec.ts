@@ -1,6 +1,6 @@
 /**
- * The API's messages as the client reads and writes them. `schema.ts` has only what this needs,
- * because loading the complete descriptors of `contract/codec.ts` takes longer than a whole command.
+ * A minimal protobuf codec for the client. It uses the compact `schema.ts`, because loading the
+ * full descriptors in `contract/codec.ts` takes longer than an entire command.
  */
 import { DpsError, errorReasonOf, isErrorCode } from '../base/index.js'
 import {
@@ -14,16 +14,17 @@ import {
   wrapped,
 } from '../contract/index.js'
 
-// Wire types of protobuf.
+// Protobuf wire types.
 const VARINT = 0
 const FIXED64 = 1
 const BYTES = 2
 const FIXED32 = 5
 
 /**
- * Fields that are undefined or have their default value are not sent.
+ * Encodes a message in the protobuf wire format, omitting fields that are undefined or have their
+ * default value.
  *
- * @throws INVALID_ARGUMENT for a number or an enum value that its field can't have
+ * @throws INVALID_ARGUMENT if a number or enum value is out of range for its field
  */
 export function encode(type: string, message: ApiMessage): Buffer {
   return written(type, wrapped(type, message)).finish()
@@ -39,11 +40,14 @@ function written(type: string, message: ApiMessage): Writer {
   return writer
 }
 
-/** Larger values are copied only once, at the end, however deep they are in the message. */
+/**
+ * Maximum size of a value that is copied into the buffer immediately. Larger values are copied only
+ * once, at the end, however deeply they are nested.
+ */
 const COPIED_BYTES_MAX = 16 * 1024
 
 class Writer {
-  /** Everything that was written before `#bytes`. */
+  /** The completed pieces of output that precede `#bytes`. */
   readonly #before: Uint8Array[] = []
   #bytes = Buffer.allocUnsafe(128)
   #at = 0
@@ -116,8 +120,10 @@ class Writer {
 }
 
 /**
- * Returns a message with all its fields; those that were not sent have their defaults. Ignores fields
- * of a newer version, and its enum values are empty. Keeps nothing of `bytes`. @throws INTERNAL for malformed bytes
+ * Decodes a protobuf message, filling in defaults for absent fields. Fields from a newer version
+ * are ignored, and unknown enum values become empty strings. The result doesn't reference `bytes`.
+ *
+ * @throws INTERNAL if the message is malformed
  */
 export function decode(type: string, bytes: Uint8Array): ApiMessage {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
@@ -140,7 +146,7 @@ class Reader {
       const field = fields.find(({ number }) => number === tag >>> 3)
       if (field === undefined) this.#skip(tag & 7)
       else if (field.type === 'uint32' && (tag & 7) === BYTES) {
-        // A packed list.
+        // This is a packed repeated field.
         const listEnd = this.#varint() + this.#at
         while (this.#at < listEnd) putField(message, field, this.#varint())
       } else putField(message, field, this.#value(field))
@@ -174,7 +180,7 @@ class Reader {
     else throw malformed()
   }
 
-  /** Returns where the next `count` bytes begin, and goes past them. */
+  /** Consumes the next `count` bytes, and returns their starting offset. */
   #take(count: number): number {
     const start = this.#at
     if (count > this.#bytes.byteLength - start) throw malformed()
@@ -182,7 +188,7 @@ class Reader {
     return start
   }
 
-  /** Exact up to 53 bits. */
+  /** Reads a varint as a number, which is exact up to 53 bits. */
   #varint(): number {
     let value = 0
     for (let factor = 1; ; factor *= 128) {
@@ -193,7 +199,8 @@ class Reader {
   }
 
   #int64(): bigint {
-    // Each operation on a bigint allocates one, so the two halves are numbers. The lower one has 28 bits.
+    // Accumulate in two numbers, because every bigint operation allocates. `low` holds the lower 28
+    // bits.
     let low = 0
     let high = 0
     for (let count = 0; count < 10; count++) {
@@ -206,7 +213,7 @@ class Reader {
   }
 }
 
-/** Signed integers are sent as 0, -1, 1, -2, … */
+/** Checks whether a field uses ZigZag encoding, which orders signed integers as 0, -1, 1, -2, … */
 function isZigZag({ range }: ApiField): boolean {
   return range !== undefined && range[0] < 0
 }
@@ -215,7 +222,7 @@ function malformed(): DpsError {
   return new DpsError('INTERNAL', 'the node sent a malformed message')
 }
 
-/** Reads an error in the JSON of Connect's protocol. */
+/** Converts an error in the Connect protocol's JSON format to a `DpsError`. */
 export function errorFromConnect(json: unknown): DpsError {
   const { code, message, details } = Object(json) as Record<string, unknown>
   const name = code === 'canceled' ? 'CANCELLED' : String(code).toUpperCase()

@@ -1,4 +1,7 @@
-/** Tells the cluster the state of a device: when it changes, and regularly. That also keeps the device connected. */
+/**
+ * Reports a device's sync status to the cluster, both when it changes and periodically. The reports
+ * also keep the device's connection alive.
+ */
 import { PacedWorker, type Part, systemTime, toDpsError, WorkerPart } from '../base/index.js'
 import {
   PAIR_STATES,
@@ -10,15 +13,22 @@ import {
 import type { Log } from '../observability/index.js'
 import type { ApiClient } from './client.js'
 
-/** Changes within this time share a report. */
+/** Changes within this interval are combined into one report. */
 const GATHER_MS = 1_000
-/** A drive that is restored may know the device again. */
+/**
+ * Retry interval after the device's token was rejected. A drive that is restored from a backup may
+ * accept the device again.
+ */
 const REMOVED_RETRY_MS = 10 * 60_000
-/** More than the numbers and the heads of the fields of a pair. */
+/** Upper bound on the encoded size of one pair's numbers and field headers, in bytes. */
 const PAIR_BYTES = 80
-/** More than the field with the version. */
+/** Upper bound on the encoded size of the version field, in bytes. */
 const VERSION_BYTES = 64
 
+/**
+ * A background worker that sends the state of this device's sync pairs to the cluster, and retries
+ * if that fails.
+ */
 export class DeviceReporter extends WorkerPart implements Part {
   readonly serviceId = 'device-report'
   readonly #client: Pick<ApiClient, 'devices'>
@@ -26,7 +36,11 @@ export class DeviceReporter extends WorkerPart implements Part {
   readonly #version: string
   #pairs: PairReport[] = []
 
-  /** @param version of dps-node. A node that syncs folders itself needs none */
+  /**
+   * Creates the reporter.
+   *
+   * @param version the dps-node version to report. A node that syncs folders itself can omit it
+   */
   constructor(client: Pick<ApiClient, 'devices'>, log: Log, version = '') {
     super()
     this.#version = version
@@ -38,11 +52,15 @@ export class DeviceReporter extends WorkerPart implements Part {
     })
   }
 
+  /** The pair states that are currently being reported. */
   get pairs(): readonly PairReport[] {
     return this.#pairs
   }
 
-  /** Cheap, and never throws. Pairs for which a report has no room are left out. */
+  /**
+   * Updates the pair states, and schedules a report if they changed. This is cheap and never
+   * throws. Pairs that don't fit into a report are omitted.
+   */
   report(pairs: readonly PairReport[]): void {
     const fitting = fittingReports(pairs)
     if (JSON.stringify(fitting) === JSON.stringify(this.#pairs)) return
@@ -50,7 +68,10 @@ export class DeviceReporter extends WorkerPart implements Part {
     this.repeat()
   }
 
-  /** Sends the report again soon. A new node has not heard it yet. */
+  /**
+   * Schedules the report to be sent again soon, for example after connecting to a node that hasn't
+   * received it yet.
+   */
   repeat(): void {
     this.worker.wakeWithin(GATHER_MS)
   }
@@ -67,7 +88,10 @@ export class DeviceReporter extends WorkerPart implements Part {
   }
 }
 
-/** Cuts the messages, and leaves out the pairs for which a report has no room: the least urgent first. */
+/**
+ * Trims pair states to the size limit of a report by truncating their messages and dropping the
+ * least urgent pairs.
+ */
 export function fittingReports(pairs: readonly PairReport[]): PairReport[] {
   let bytes = VERSION_BYTES
   const rank = ({ state }: PairReport) => (PAIR_STATES as readonly string[]).indexOf(state)

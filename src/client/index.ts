@@ -1,7 +1,8 @@
 /**
- * The client of the API, for the command line, the mount and other programs.
+ * The API client, used by the command line, the mount and other programs.
  *
- * Goals: it throws the same errors as the services. It loads nothing of a node, so commands start fast.
+ * It has two design goals: it throws the same errors as the services do, and it loads none of the
+ * node's code, so that commands start quickly.
  *
  * @example
  * const client = new ApiClient({ url, token })

@@ -6,10 +6,11 @@ import { silentNode } from './upload-request.js'
 const DIGEST_BYTES = 32
 
 /**
- * Asks which chunks earlier attempts of an upload have left.
+ * Lists the chunks that the node has kept from earlier attempts at an upload.
  *
- * @returns `token`: for the option `kept`. `indexes`: for the parts, by the SHA-256 of each chunk in base64
- * @throws UNAVAILABLE (NODE_UNREACHABLE) if the node is silent for a minute
+ * @returns the `token` to pass as the `kept` option, and `indexes`, which maps each chunk's base64
+ *   SHA-256 digest to its index for use in upload parts
+ * @throws UNAVAILABLE (NODE_UNREACHABLE) if the node doesn't respond for a minute
  */
 export async function keptChunks(
   client: Pick<ApiClient, 'sync'>,

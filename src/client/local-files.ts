@@ -1,4 +1,7 @@
-/** Files of this machine as sources and targets. Loaded dynamically, because its modules make commands start slower. */
+/**
+ * Reads local files for uploads, and writes them for downloads. It is imported dynamically because
+ * its dependencies slow down command startup.
+ */
 import { open, realpath, stat, writeFile } from 'node:fs/promises'
 import { basename, resolve } from 'node:path'
 import type { Readable } from 'node:stream'
@@ -6,7 +9,12 @@ import { fileURLToPath } from 'node:url'
 import { DpsError, toDpsError } from '../base/index.js'
 import { readSteadily, saveFile, statOf } from '../localfs/index.js'
 
-/** Follows a symlink. @throws NOT_FOUND, PERMISSION_DENIED, and INVALID_ARGUMENT for a pipe or a device */
+/**
+ * Opens a local file or folder as an upload source, following symlinks.
+ *
+ * @throws NOT_FOUND or PERMISSION_DENIED if it can't be accessed, INVALID_ARGUMENT for a pipe or a
+ *   device
+ */
 export async function openLocal(given: string | URL) {
   try {
     const path = given instanceof URL ? fileURLToPath(given) : given
@@ -31,7 +39,11 @@ export async function openLocal(given: string | URL) {
   }
 }
 
-/** @param download is called only if the file can be created */
+/**
+ * Saves a download to a local file atomically. An existing file is replaced only if `force` is set.
+ *
+ * @param download starts the download; it is called only after the file has been created
+ */
 export async function saveStream(
   given: string,
   force: boolean,
@@ -44,7 +56,7 @@ export async function saveStream(
       const hint = 'replace it with the option `force`'
       throw new DpsError('ALREADY_EXISTS', `${path} exists`, { hint })
     }
-    // A private file stays private.
+    // Keep the permissions of the file being replaced, so that a private file stays private.
     const file = await open(
       temporary,
       'wx',

@@ -1,11 +1,15 @@
-/** Paths of the namespace, and the URLs of a node. */
+/** Helpers for namespace paths and node URLs. */
 import { DpsError } from '../base/index.js'
 
-/** Whether `given` is a path of the namespace. `/ipfs/<cid>` is a CID; `//ipfs/<cid>` is a path. */
+/**
+ * Checks whether `given` is a path in the namespace rather than a CID. `/ipfs/<cid>` is a CID,
+ * whereas `//ipfs/<cid>` is a path.
+ */
 export function isClusterPath(given: string): boolean {
   return /^(\/(?!ipfs\/[0-9A-Za-z]{40})|s3:\/\/)/.test(given)
 }
 
+/** Converts an object to URL query parameters, omitting undefined values. */
 export function queryOf(parameters: object): URLSearchParams {
   const query = new URLSearchParams()
   for (const [name, value] of Object.entries(parameters)) {
@@ -14,7 +18,10 @@ export function queryOf(parameters: object): URLSearchParams {
   return query
 }
 
-/** Keeps a slash at the end. */
+/**
+ * Returns the percent-encoded URL path for a namespace path, preserving a trailing slash. Throws
+ * INVALID_ARGUMENT for an `s3://` path.
+ */
 export function pathUrl(path: string, prefix = '/v1/files'): string {
   if (path.startsWith('s3://')) {
     throw new DpsError('INVALID_ARGUMENT', `${path} is in a bucket, not in a folder`, {
@@ -26,7 +33,10 @@ export function pathUrl(path: string, prefix = '/v1/files'): string {
   return `${prefix}/${names.map(encodeURIComponent).join('/')}${end}`
 }
 
-/** Whether the text is an address like `https://192.168.1.5:4180`, without a path. */
+/**
+ * Checks whether a string is an HTTP or HTTPS URL without a path, such as
+ * `https://192.168.1.5:4180`.
+ */
 export function isNodeUrl(text: string): boolean {
   return URL.canParse(text) && /^https?:\/\/[^/]+\/?$/.test(text)
 }

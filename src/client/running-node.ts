@@ -1,4 +1,7 @@
-/** Tells what a data directory is, and finds the node that runs on it. */
+/**
+ * Determines whether a data directory belongs to a node or a device, and finds the process that is
+ * running on it.
+ */
 import { readFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
@@ -16,20 +19,30 @@ export interface RunningNode {
   token: string
   pid: number
   instanceId: string
-  /** True if it is no node, but a running device. Then `url` answers only what `device/control.ts` asks. */
+  /**
+   * True if the process is a device rather than a node. In that case, `url` serves only the
+   * requests in `device/control.ts`.
+   */
   isDevice?: true
 }
 
-// Loopback answers in microseconds, but a machine that swaps may take longer.
+// A loopback connection takes microseconds, but may take much longer on a machine that is swapping.
 const PROBE_MS = 2_000
 
-/** Returns the node that runs on `dataDir`. Undefined if none does, even if a crash left an `api.json`. */
+/**
+ * Returns the node that is running on `dataDir`, or undefined if there is none. A stale `api.json`
+ * left by a crash is ignored.
+ */
 export async function findRunningNode(dataDir: string): Promise<RunningNode | undefined> {
   const found = readApiFile(dataDir)
   if (found === undefined || !isAlive(found.pid)) return undefined
   return (await answers(found.url)) ? found : undefined
 }
 
+/**
+ * Reads a data directory's `api.json`, without checking that the process is still running. Returns
+ * undefined if the file is missing or invalid, and throws if permission is denied.
+ */
 export function readApiFile(dataDir: string): RunningNode | undefined {
   try {
     const parsed: unknown = JSON.parse(readFileSync(join(dataDir, 'api.json'), 'utf8'))
@@ -41,13 +54,16 @@ export function readApiFile(dataDir: string): RunningNode | undefined {
     return { url, token, pid, instanceId: String(instanceId ?? ''), ...kind }
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException
-    // The node belongs to another user. The answer "no node is running" would be wrong.
+    // The node belongs to another user, so reporting "no node is running" would be wrong.
     if (code === 'EACCES' || code === 'EPERM') throw error
     return undefined
   }
 }
 
-/** Whether something listens at `url`. The process id alone may belong to another program by now. */
+/**
+ * Checks whether anything is listening at `url`. Checking the process id isn't enough, because it
+ * may have been reused by another program.
+ */
 function answers(url: string): Promise<boolean> {
   let target: URL
   try {
@@ -68,16 +84,19 @@ function answers(url: string): Promise<boolean> {
   })
 }
 
-/** The content of `device.json`, which makes a data directory that of a device. */
+/**
+ * The contents of `device.json`, whose presence marks a data directory as belonging to a device.
+ */
 export interface DeviceFile {
   id: string
   name: string
   token: string
   clusterId: string
-  /** In the order in which they are preferred. */
+  /** The cluster's known nodes, in order of preference. */
   nodes: KnownNode[]
 }
 
+/** Returns a handle for reading and writing the mirrored `device.json` file of a data directory. */
 export function deviceFileOf(dataDir: string): MirroredFile<DeviceFile> {
   return new MirroredFile(join(dataDir, 'device.json'), (bytes) => {
     const { id, name, token, clusterId, nodes } = JSON.parse(bytes.toString())
@@ -94,20 +113,22 @@ function areTexts(values: readonly unknown[]): boolean {
   return values.every((value) => typeof value === 'string')
 }
 
-/** Whether the data directory is that of a device, which runs no node. */
+/** Checks whether a data directory belongs to a device, which doesn't run a node. */
 export function isDevice(dataDir: string): boolean {
   return deviceFileOf(dataDir).exists()
 }
 
+/** Checks whether `dataDir` is an initialized data directory, by looking for its version file. */
 export function hasDataDir(dataDir: string): boolean {
   return versionFileOf(dataDir).exists()
 }
 
 /**
- * Does without the store, which most commands don't load.
+ * Checks that a data directory has a supported format. It avoids the store module, which most
+ * commands don't load.
  *
- * @returns the feature level of the directory
- * @throws FAILED_PRECONDITION for another format
+ * @returns the directory's feature level, or this program's level if there is no data directory
+ * @throws FAILED_PRECONDITION if the directory has a different format
  */
 export function checkDataFormat(dataDir: string): number {
   if (!hasDataDir(dataDir)) return FEATURE_LEVEL

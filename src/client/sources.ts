@@ -1,17 +1,19 @@
-/** Turns whatever a program wants to store into pieces of bytes. */
+/** Converts the various kinds of upload source into a stream of byte arrays. */
 import { Readable } from 'node:stream'
 import { DpsError } from '../base/index.js'
 
 /**
- * What `put` and `publish` store:
+ * The data that `put` and `publish` store. It can be any of these:
  *
  * - bytes: a `Buffer`, any other typed array, an `ArrayBuffer` or a `Blob`
- * - `{ text }`, as UTF-8
- * - a stream of Node.js or the web, or any other iterable of bytes or strings
- * - `{ path }`: a file or folder of this machine. The node reads a folder itself, so it must run on this machine
+ * - `{ text }`: a string, stored as UTF-8
+ * - a Node.js stream, a web stream, or any other iterable of bytes or strings
+ * - `{ path }`: a local file or folder. The node reads a folder itself, so for a folder it must be
+ *   running on this machine
  *
- * A bare string is refused, because it could be a text or a path. Bytes must not change until the call has ended, but a
- * generator may reuse its buffer. A stream or a generator serves one call: to try again, make a new one.
+ * A bare string is rejected because it could be either text or a path. Bytes must not be modified
+ * until the call has finished, but a generator may reuse its buffer. A stream or generator can be
+ * used for only one call, so create a new one to retry.
  */
 export type UploadSource =
   | ArrayBufferView
@@ -25,12 +27,15 @@ export type UploadSource =
 
 const PIECE_BYTES = 1024 * 1024
 
-/** Streams and iterators that a call has taken. They would give another call only their rest. */
+/**
+ * The streams and iterators that have already been passed to a call. A second call would receive
+ * only their remaining data.
+ */
 const taken = new WeakSet<object>()
 
 interface OpenedBytes {
   bytes: AsyncIterable<Uint8Array>
-  /** Undefined for a stream. */
+  /** The total size in bytes, or undefined for a stream. */
   sizeBytes?: number
   name?: string
   attributes?: { mode?: number; mtimeNs: bigint }
@@ -38,18 +43,23 @@ interface OpenedBytes {
 }
 
 type OpenedFolder = { [K in Exclude<keyof OpenedBytes, 'folder' | 'name'>]?: undefined } & {
-  /** As the caller has named it. `folder.path` is the target of a symlink. */
+  /** The folder's name as the caller gave it. If that is a symlink, `folder.path` is its target. */
   name: string
   folder: { path: string; dev: string; ino: string }
 }
 
-/** @throws INVALID_ARGUMENT for what is no source, and the errors of the file system */
+/**
+ * Opens an upload source as either a byte stream or a reference to a local folder.
+ *
+ * @throws INVALID_ARGUMENT if `source` is not a supported kind of source, and any file system error
+ */
 export async function openSource(source: UploadSource): Promise<OpenedBytes | OpenedFolder> {
   if (typeof source === 'object' && source !== null) {
     if (source instanceof ArrayBuffer) return ofBytes(new Uint8Array(source))
     if (ArrayBuffer.isView(source))
       return ofBytes(new Uint8Array(source.buffer, source.byteOffset, source.byteLength))
-    // Before `path`, which the stream of a file has too.
+    // Check for an iterable before checking for `path`, because file streams also have a `path`
+    // property.
     if (Symbol.asyncIterator in source || Symbol.iterator in source) return ofStream(source)
     if (source instanceof Blob) return { ...ofStream(source.stream()), sizeBytes: source.size }
     if ('text' in source && typeof source.text === 'string')
@@ -67,7 +77,10 @@ function ofBytes(bytes: Uint8Array): OpenedBytes {
   return { bytes: pieces(), sizeBytes: bytes.length }
 }
 
-/** Bytes that the caller took with `read()`, such as a header, are left out on purpose. Those that flowed away are not. */
+/**
+ * Checks whether a stream has ended or has lost data in flowing mode. Data that the caller consumed
+ * with `read()`, such as a header, was skipped deliberately and doesn't count.
+ */
 function hasFlowed(stream: Readable): boolean {
   const flows = stream.readableFlowing === true || stream.listenerCount('data') > 0
   return stream.readableEnded || (stream.readableDidRead && flows)
@@ -76,16 +89,17 @@ function hasFlowed(stream: Readable): boolean {
 function ofStream(stream: AsyncIterable<unknown> | Iterable<unknown>): OpenedBytes {
   const isOfNode = stream instanceof Readable
   const isRead = isOfNode ? hasFlowed(stream) : Readable.isDisturbed(stream as Readable)
-  // It would replace a file with an empty one, or with its own end.
+  // Uploading a consumed stream would replace the file with an empty or truncated one.
   if (isRead || taken.has(stream))
     throw new DpsError('INVALID_ARGUMENT', 'the stream was read already')
   if ('next' in stream || 'pipe' in stream) taken.add(stream)
-  // Before the first read, a stream with a `data` listener would lose bytes, and an error would end the process. The
-  // loop below throws that error.
+  // Until the first read, a stream with a `data` listener would lose data, and an unhandled error
+  // would crash the process. The loop below rethrows such an error.
   if (isOfNode) stream.pause().on('error', () => {})
   async function* pieces() {
     for await (const piece of stream) {
-      // The source may fill the same buffer again while this piece waits to be sent.
+      // Copy the piece, because the source may reuse its buffer while the piece is waiting to be
+      // sent.
       if (piece instanceof Uint8Array || typeof piece === 'string') yield Buffer.from(piece)
       else throw new DpsError('INVALID_ARGUMENT', 'a stream must yield bytes or strings')
     }

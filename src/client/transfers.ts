@@ -1,27 +1,39 @@
-/** Reports the progress of uploads and downloads, and turns the events of an upload into its result. */
+/** Reports the progress of uploads and downloads, and reduces an upload's events to its result. */
 import { Readable } from 'node:stream'
 import { type AbortOptions, DpsError, plural } from '../base/index.js'
 import type { PublishEvent, PutEvent } from '../contract/index.js'
 import { brokenOff } from './answer-stream.js'
 
-/** How far an upload or a download has come. */
+/** The progress of an upload or download. */
 export interface TransferProgress {
   doneBytes: number
-  /** Undefined while it is unknown, as for a stream. */
+  /** The total size in bytes, or undefined if it isn't known, as for a stream. */
   totalBytes: number | undefined
 }
 
-/** Options of all uploads. If a callback throws, the upload is broken off, and may have taken effect. */
+/**
+ * Options common to all uploads. If a callback throws, the upload is aborted but may already have
+ * taken effect.
+ */
 export interface TransferOptions<Event> extends AbortOptions {
-  /** Called while the node receives bytes, and once at the end. */
+  /** Called periodically while the node receives data, and once at the end. */
   onProgress?: ((progress: TransferProgress) => void) | undefined
-  /** Gets each event of the node: progress, the entries of a folder, and notices. A promise that it returns is awaited. */
+  /**
+   * Called with each event from the node: progress, folder entries and notices. If it returns a
+   * promise, the promise is awaited.
+   */
   onEvent?: ((event: Event) => unknown) | undefined
-  /** Largest number of progress events per second. @default 10 with `onProgress`, else 0 */
+  /**
+   * Maximum number of progress events per second.
+   * @default 10 with `onProgress`, else 0
+   */
   progressHz?: number | undefined
 }
 
-/** `parameters` are the other options that have a value. The node gets them. */
+/**
+ * Separates the options that the client handles from `parameters`, which are the remaining defined
+ * options and are sent to the node.
+ */
 export function splitOptions<T extends TransferOptions<never>>(options: T) {
   const { signal, onProgress, onEvent: _, progressHz = onProgress && 10, ...rest } = options
   const given = Object.entries(rest).filter(([, value]) => value !== undefined)
@@ -29,10 +41,11 @@ export function splitOptions<T extends TransferOptions<never>>(options: T) {
 }
 
 /**
- * Reads all events. Returns the summary, and the last entry that was added.
+ * Consumes an upload's events, and returns its summary and the last entry that was added.
  *
- * @param sizeBytes of the source, if it is known
- * @throws FAILED_PRECONDITION if entries were left out, or changed while they were read
+ * @param sizeBytes the size of the source, if known
+ * @throws FAILED_PRECONDITION if any entries could not be stored, or changed while they were being
+ *   read
  */
 export async function outcomeOf<Event extends PublishEvent | PutEvent>(
   events: AsyncIterable<Event>,
@@ -71,7 +84,10 @@ export async function outcomeOf<Event extends PublishEvent | PutEvent>(
   return { summary, added }
 }
 
-/** Unlike `Readable.from`, it ends `body` also if the stream is destroyed while a read waits. */
+/**
+ * Wraps a download body in a `Readable` that reports progress. Unlike `Readable.from`, it closes
+ * `body` even if the stream is destroyed during a pending read.
+ */
 export function readableOf(
   body: AsyncIterable<Uint8Array>,
   onBytes: (doneBytes: number) => void,

@@ -1,15 +1,17 @@
-/** How commands trust a node on another machine. */
+/** TLS options for authenticating a remote node. */
 import type { ConnectionOptions } from 'node:tls'
 import type { AbortOptions } from '../base/index.js'
 import { SHARED_KEY_CIPHERS } from '../contract/index.js'
 
 /**
- * Returns the `tls` option with which an `ApiClient` trusts the node at `url`. It is empty without `https`.
+ * Returns the `tls` option that makes an `ApiClient` trust the node at `url`. It is empty unless
+ * the URL uses `https`.
  *
- * @param ca the path of a PEM file with trusted certificates, or the SHA-256 of the certificate of a cluster's
- * authority in 64 hexadecimal digits. Undefined: the certificates that Node.js knows
- * @throws UNAUTHENTICATED if the node's authority has another SHA-256, UNAVAILABLE if the node is silent for 10
- * seconds, and the errors of the socket and the file system
+ * @param ca either the path of a PEM file with trusted certificates, or the SHA-256 fingerprint (64
+ *   hex digits) of the cluster's certificate authority. If undefined, Node.js's default root
+ *   certificates are used
+ * @throws UNAUTHENTICATED if the node's authority has a different fingerprint, UNAVAILABLE if the
+ *   node doesn't respond for 10 seconds, and any socket or file system error
  */
 export async function trustedBy(
   url: string,
@@ -17,16 +19,16 @@ export async function trustedBy(
   options: AbortOptions = {},
 ): Promise<ConnectionOptions> {
   if (ca === undefined || !url.startsWith('https:')) return {}
-  // Loading TLS makes the start of a command slower, and most commands don't need it.
+  // Load the TLS code lazily, because it slows down startup and most commands don't need it.
   const { checkCertificate } = await import('./certificate.js')
   return checkCertificate(url, ca, options)
 }
 
 /**
- * Returns the `tls` option for a pre-shared key (TLS 1.3, RFC 8446, 2.2). The node proves that it knows the key, and
- * needs no certificate.
+ * Returns the `tls` option for authenticating with a pre-shared key (TLS 1.3, RFC 8446, section
+ * 2.2). The node proves that it knows the key, so it needs no certificate.
  *
- * @param key in hexadecimal digits
+ * @param key the key, in hexadecimal
  */
 export function trustedWithKey(key: string): ConnectionOptions {
   return {

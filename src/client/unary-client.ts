@@ -1,7 +1,8 @@
 /**
- * Sends the unary calls of our own client. They share one connection, without HTTP for each of
- * them (docs/decisions/0027). The first call opens the connection; a later call reopens it when
- * it was closed. A reverse proxy refuses such a connection, and then all calls use HTTP.
+ * Sends the client's unary calls. They share one connection, which avoids an HTTP request per call
+ * (docs/decisions/0027). The first call opens the connection, and a later call reopens it if it was
+ * closed. A reverse proxy rejects this kind of connection, in which case all calls fall back to
+ * HTTP.
  */
 import type { Duplex } from 'node:stream'
 import type { ConnectionOptions } from 'node:tls'
@@ -20,38 +21,42 @@ import { decode, encode } from './codec.js'
 export interface UnaryClientInit {
   token: string
   tls?: ConnectionOptions | undefined
-  /** See `ApiClientInit`. */
+  /** Enables stale reads, and is called before each stale response. See `ApiClientInit`. */
   onStale?: ((since: string) => void) | undefined
-  /** See `ApiClientInit`. */
+  /** Opens a custom connection to the node instead of a TCP connection. See `ApiClientInit`. */
   connect?: (() => Duplex) | undefined
-  /** Request id for calls that have none of their own. */
+  /** The request id for calls that don't specify their own. */
   requestId?: string | undefined
   /** Converts a failure into the error that the call rejects with. */
   explain(thrown: unknown): DpsError
-  /** Makes a call as a request of HTTP. */
+  /** Sends a call as an HTTP request instead of over the shared connection. */
   callByHttp: UnaryClient['call']
 }
 
+/**
+ * Sends unary calls over a shared connection, queueing them when too many are in flight. It falls
+ * back to HTTP for large messages and behind a reverse proxy.
+ */
 export class UnaryClient {
   readonly #host: string
   readonly #port: number
   readonly #init: UnaryClientInit
-  /** Calls that wait because the connection has too many running calls, in order. */
+  /** Calls waiting for a free slot on the connection, in FIFO order. */
   readonly #waiting = new Set<PendingCall>()
   #link: CallLink | undefined
   #isHttpOnly = false
 
   constructor(url: string, init: UnaryClientInit) {
     const { hostname, port, protocol } = new URL(url)
-    // URL keeps the brackets of IPv6 addresses, and omits the default port of the scheme.
+    // `URL` keeps the brackets around IPv6 addresses, and omits the scheme's default port.
     this.#host = hostname.replace(/^\[|\]$/g, '')
     this.#port = port === '' ? (protocol === 'https:' ? 443 : 80) : Number(port)
     this.#init = init
   }
 
   /**
-   * Calls a method. Rejects with the error that `explain` returns, or with the signal's reason.
-   * Of `headers` only `x-request-id` and `traceparent` are sent.
+   * Calls a unary method. Rejects with the error returned by `explain`, or with the signal's
+   * reason. The only `headers` that are sent are `x-request-id` and `traceparent`.
    */
   call(method: Method, message: ApiMessage, options: ApiCallOptions = {}): Promise<ApiMessage> {
     if (this.#isHttpOnly) return this.#init.callByHttp(method, message, options)
@@ -96,8 +101,9 @@ export class UnaryClient {
         reject(reason)
       }
       const onAbort = () => stopWaiting(signal!.reason)
-      // The node keeps the deadline of its work, and its answer says more. Here only silence counts, because the call and
-      // its answer may take long on a slow line.
+      // The node enforces the deadline itself, and its error is more informative. The client
+      // applies only an idle timeout, because the request and response may take a long time on a
+      // slow connection.
       const onDeadline = () => {
         const silentMs = call.link?.heardAtMs ? uptimeMs() - call.link.heardAtMs : Infinity
         const leftMs = timeoutMs! + GRACE_MS - silentMs
@@ -110,7 +116,7 @@ export class UnaryClient {
     })
   }
 
-  /** Closes the connection after its running calls. */
+  /** Closes the connection once the calls in flight have finished. */
   close(): void {
     this.#link?.closeWhenIdle()
     this.#link = undefined
@@ -152,5 +158,8 @@ export class UnaryClient {
 }
 
 const GRACE_MS = 250
-/** Room in a frame for the method and the ids of a call. A message that leaves less is sent by HTTP. */
+/**
+ * Space reserved in a frame for a call's method name and ids. A message that leaves less than this
+ * is sent over HTTP.
+ */
 const HEAD_BYTES_MAX = 1024

@@ -1,27 +1,40 @@
-/** One running upload: sends the body while the answer is being received. */
+/** A single HTTP upload, which sends the request body while the response is being received. */
 import type { ClientRequest, IncomingMessage } from 'node:http'
 import { DpsError } from '../base/index.js'
 import { HEARTBEAT_PART, UPLOAD_HEARTBEAT_MS, UPLOAD_SILENCE_MS } from '../contract/index.js'
 import { connectionClosed } from './answer-stream.js'
 
-// One write is in flight while the next piece is read from the source.
+// Allowing this much unsent data keeps a write in flight while the next piece is read from the
+// source.
 const UNSENT_BYTES_MAX = 4 * 1024 * 1024
 
+/**
+ * Streams a source into an HTTP request with backpressure. If the source fails, it aborts the
+ * request so that the node stores nothing.
+ */
 export class UploadRequest {
   readonly #message: ClientRequest
   readonly #response: Promise<IncomingMessage>
   readonly #iterator: AsyncIterator<Uint8Array>
   #unsentBytes = 0
   #wake: (() => void) | undefined
-  /** True when no more of the source is needed. */
+  /** True once no more data needs to be read from the source. */
   #over = false
   #sourceError: unknown
   readonly #watch: NodeJS.Timeout | undefined
   #waitsForSource = false
-  /** Counted and not timed, so a computer that was busy or asleep first reads what has arrived. */
+  /**
+   * Number of heartbeat intervals without activity. Counting ticks instead of measuring time lets a
+   * computer that was busy or asleep read pending data before it times out.
+   */
   #silentBeats = 0
 
-  /** @param hasDraft true: the source has encoded parts, both sides send heartbeats, and silence ends the request */
+  /**
+   * Starts sending `source` as the body of `message`.
+   *
+   * @param hasDraft true for a resumable upload, in which the source yields encoded parts, both
+   *   sides send heartbeats, and an idle timeout aborts the request
+   */
   constructor(message: ClientRequest, source: AsyncIterable<Uint8Array>, hasDraft = false) {
     if (hasDraft) this.#watch = setInterval(() => this.#beat(), UPLOAD_HEARTBEAT_MS).unref()
     this.#message = message
@@ -33,23 +46,27 @@ export class UploadRequest {
         this.#finish()
       })
     })
-    // The upload may be closed before its response is awaited. An unhandled rejection would end
-    // the process.
+    // The upload may be closed before its response is awaited, and an unhandled rejection would
+    // crash the process.
     this.#response.catch(() => {})
     this.#iterator = source[Symbol.asyncIterator]()
     void this.#pump()
   }
 
-  /** The error that the source threw, or that of the node's silence. It explains all later errors. */
+  /**
+   * The error that the source threw, or the idle timeout error. If it is set, it is the root cause
+   * of any later error.
+   */
   get sourceError(): unknown {
     return this.#sourceError
   }
 
+  /** Waits for the response headers. Rejects if the request fails or is closed first. */
   response(): Promise<IncomingMessage> {
     return this.#response
   }
 
-  /** Call it when something has arrived from the node. */
+  /** Resets the idle timeout. Call this whenever data arrives from the node. */
   heard(): void {
     this.#silentBeats = 0
   }
@@ -61,12 +78,13 @@ export class UploadRequest {
     } else if (this.#waitsForSource && !this.#over) this.#message.write(HEARTBEAT_PART)
   }
 
-  /** Stops reading the source, and breaks off the request unless it was sent completely. */
+  /** Stops reading the source, and aborts the request unless it has been sent completely. */
   async close(): Promise<void> {
     clearInterval(this.#watch)
     this.#finish()
     if (!this.#message.writableFinished) this.#message.destroy()
-    // Not awaited, because a source that waits for input (a terminal) may never answer.
+    // Don't await this, because a source that is waiting for input, such as a terminal, may never
+    // finish.
     this.#iterator.return?.()?.catch(() => {})
   }
 
@@ -90,7 +108,7 @@ export class UploadRequest {
     } catch (error) {
       if (this.#over) return
       this.#sourceError = error
-      // The request ends without its last chunk, so the node publishes nothing.
+      // The request ends without the final HTTP chunk, so the node publishes nothing.
       this.#message.destroy()
     }
   }
@@ -99,7 +117,8 @@ export class UploadRequest {
     const { byteLength } = piece
     this.#unsentBytes += byteLength
     this.#message.write(piece, () => {
-      // A proxy may take the whole body before it passes on anything.
+      // A completed write counts as activity, because a proxy may buffer the whole body before
+      // forwarding anything.
       this.heard()
       this.#unsentBytes -= byteLength
       if (this.#unsentBytes < UNSENT_BYTES_MAX) this.#wake?.()
@@ -114,6 +133,7 @@ export class UploadRequest {
   }
 }
 
+/** Creates the error for an upload whose node has not responded within the idle timeout. */
 export function silentNode(): DpsError {
   const message = `the node has not answered for ${UPLOAD_SILENCE_MS / 1000} seconds`
   return new DpsError('UNAVAILABLE', message, { reason: 'NODE_UNREACHABLE' })

@@ -1,7 +1,23 @@
 /**
- * Settings: combines defaults, file, environment and flags into one validated object. Every error
- * names its key. One table is the source of parsing, validation, the commented `config.toml` that
- * `init` writes, `config show` and the table in the documentation.
+ * Loads, validates and formats the settings of a node and its commands.
+ *
+ * Each value comes from one of four layers. In increasing order of precedence, they are the
+ * defaults, `config.toml`, the `DPS_<SECTION>_<KEY>` environment variables, and flags. The loader
+ * merges them into one {@link Settings} object and records the source of each value, which
+ * `config show` displays.
+ *
+ * Everything is driven by the table in `table.ts`: parsing, validation, the commented `config.toml`
+ * that `init` writes, `config show`, and the reference in the documentation. They therefore can't
+ * drift apart, and a new setting only needs to be described once.
+ *
+ * Validation is strict. An unknown key or an invalid value is an error rather than being ignored,
+ * so that a typo can't silently leave a default in effect. Every such error names the setting, and
+ * either lists the accepted values or suggests the closest key. The values of secret settings are
+ * hidden in these errors. Parsing stops at the first problem, unless the caller passes an
+ * {@link OnProblem} callback to collect them all, as `config check` does.
+ *
+ * Every command loads this module, so the TOML parser is imported only if the file contains more
+ * than comments.
  */
 
 import { existsSync, readFileSync } from 'node:fs'
@@ -25,9 +41,9 @@ export type { Setting, Settings } from './table.js'
 export { settingsTable } from './table.js'
 
 /**
- * Returns the setting with this key, like `network.max_connections`.
+ * Returns the definition of the setting with the given key, such as `network.max_connections`.
  *
- * @throws INVALID_ARGUMENT for an unknown key. The hint suggests the nearest one
+ * @throws INVALID_ARGUMENT for an unknown key, with a hint that suggests the closest match
  */
 export function settingOf(key: string): Setting {
   const row = BY_KEY.get(key)
@@ -35,35 +51,48 @@ export function settingOf(key: string): Setting {
   return row
 }
 
-/** The environment variable of a setting: `DPS_NODE_NAME` for `node.name`. */
+/**
+ * Returns the name of a setting's environment variable, for example `DPS_NODE_NAME` for
+ * `node.name`.
+ */
 export function envNameOf(key: string): string {
   return `DPS_${key.toUpperCase().replace('.', '_')}`
 }
 
-/** Where the value of a setting comes from. Each source overrides those before it. */
+/** The source of a setting's value. Each source overrides those listed before it. */
 export type Source = 'default' | 'file' | 'env' | 'flag'
 
 export interface LoadOptions {
-  /** The data directory. It may be relative, or begin with `~`. @default DPS_PATH, else ~/.dps */
+  /**
+   * Path of the data directory. It may be relative or start with `~`.
+   *
+   * @default DPS_PATH, else ~/.dps
+   */
   dataDir?: string
   /**
-   * Values that override the file and the environment, by key: `{ 'api.listen': '127.0.0.1:0' }`. The values are not
-   * parsed or validated. Each must have the type that it has in {@link Settings}: sizes are numbers of bytes, and
-   * durations numbers of milliseconds.
+   * Values that override the file and the environment, by key, for example
+   * `{ 'api.listen': '127.0.0.1:0' }`. They are not parsed or validated, so each must already have
+   * the type that it has in {@link Settings}: sizes in bytes and durations in milliseconds, both as
+   * numbers.
    */
   flags?: Readonly<Record<string, unknown>>
-  /** The variables `DPS_PATH` and `DPS_<SECTION>_<KEY>` are read from here. @default process.env */
+  /**
+   * The environment from which `DPS_PATH` and `DPS_<SECTION>_<KEY>` are read.
+   *
+   * @default process.env
+   */
   env?: Readonly<Record<string, string | undefined>>
 }
 
 export interface LoadedSettings {
   settings: Settings
-  /** By the key of each setting. */
+  /** The source of each setting's value, by key. */
   sources: ReadonlyMap<string, Source>
 }
 
 /**
- * Returns the absolute path of the data directory that these options and the environment select.
+ * Returns the absolute path of the data directory, taken from the options, `DPS_PATH` or the
+ * default `~/.dps`, in that order.
  *
  * @throws INVALID_ARGUMENT if the path is empty
  */
@@ -76,22 +105,28 @@ export function dataDirOf(options: Pick<LoadOptions, 'dataDir' | 'env'> = {}): s
   )
 }
 
+/** Returns the path of `config.toml` in a data directory. */
 export function configPathOf(dataDir: string): string {
   return join(dataDir, 'config.toml')
 }
 
 /**
- * Loads the settings of a data directory, which need not exist. Flags override the environment, which overrides
- * `config.toml`, which overrides the defaults. docs/reference/settings.md lists all keys.
+ * Loads the settings for a data directory, which doesn't have to exist. Flags override the
+ * environment, which overrides `config.toml`, which overrides the defaults.
+ * docs/reference/settings.md lists all keys.
  *
- * @throws INVALID_ARGUMENT for an unknown key, or a wrong value in the file or the environment; PERMISSION_DENIED if
- * `config.toml` exists and may not be read; DATA_LOSS if the disk can't read it
+ * @throws INVALID_ARGUMENT for an unknown key or an invalid value in the file or the environment
+ * @throws PERMISSION_DENIED if `config.toml` exists but can't be accessed
+ * @throws DATA_LOSS if a disk error prevents reading it
  */
 export async function loadSettings(options: LoadOptions = {}): Promise<Settings> {
   return (await loadSettingsWithSources(options)).settings
 }
 
-/** Like {@link loadSettings}, and also returns the source of each value. */
+/**
+ * Loads the settings in the same way as {@link loadSettings}, and also returns the source of each
+ * value.
+ */
 export async function loadSettingsWithSources(options: LoadOptions = {}): Promise<LoadedSettings> {
   const env = options.env ?? process.env
   const dataDir = dataDirOf(options)
@@ -107,7 +142,12 @@ export async function loadSettingsWithSources(options: LoadOptions = {}): Promis
   return layers.assembled(dataDir)
 }
 
-/** Returns the text of a `config.toml`, which is empty if the file is missing. @throws DATA_LOSS, PERMISSION_DENIED */
+/**
+ * Returns the text of a `config.toml`, or an empty string if the file doesn't exist.
+ *
+ * @throws DATA_LOSS if the file is corrupt on disk
+ * @throws PERMISSION_DENIED if it can't be read for any other reason
+ */
 export function readConfigFile(path: string): string {
   try {
     return readFileSync(path, 'utf8')
@@ -121,7 +161,10 @@ export function readConfigFile(path: string): string {
   }
 }
 
-/** Reads the copy of the `config.toml` at `path`. Returns undefined if it is missing or invalid. */
+/**
+ * Reads and parses the backup copy of the `config.toml` at `path`. Returns undefined if the copy is
+ * missing or invalid.
+ */
 export async function readValidCopy(
   path: string,
 ): Promise<{ text: string; values: ReadonlyMap<string, unknown> } | undefined> {
@@ -133,13 +176,16 @@ export async function readValidCopy(
   }
 }
 
-/** Returns the shell command that replaces the `config.toml` at `path` by its copy. */
+/** Returns the shell command that restores the `config.toml` at `path` from its backup copy. */
 export function restoreCommand(path: string): string {
   const copy = process.platform === 'win32' ? 'copy' : 'cp'
   return `${copy} ${shellWord(`${path}.copy`)} ${shellWord(path)}`
 }
 
-/** Adds {@link restoreCommand} to the hint of an error in `config.toml`, if the file has a valid copy. */
+/**
+ * Adds {@link restoreCommand} to the hint of an error about `config.toml`, provided that a valid
+ * backup copy exists.
+ */
 export async function withRestoreHint(error: DpsError, path: string): Promise<DpsError> {
   const { code, message, hint, cause } = error
   if (code === 'PERMISSION_DENIED' || (await readValidCopy(path)) === undefined) return error
@@ -149,8 +195,8 @@ export async function withRestoreHint(error: DpsError, path: string): Promise<Dp
 }
 
 /**
- * Uses only defaults and flags, for commands that must work when the file or the environment has
- * errors.
+ * Builds the settings from defaults and flags alone. This is for commands that must work even when
+ * the file or the environment is invalid.
  */
 export function loadDefaults(options: LoadOptions = {}): LoadedSettings {
   const layers = new Layers()
@@ -158,7 +204,10 @@ export function loadDefaults(options: LoadOptions = {}): LoadedSettings {
   return layers.assembled(dataDirOf(options))
 }
 
-/** Collects values by key. Values that are added later replace earlier ones. */
+/**
+ * Merges layers of setting values on top of the defaults, and tracks the source of each value.
+ * Later layers override earlier ones.
+ */
 class Layers {
   readonly #values = new Map<string, unknown>(SETTING_ROWS.map((row) => [row.key, row.fallback]))
   readonly #sources = new Map<string, Source>(SETTING_ROWS.map((row) => [row.key, 'default']))
@@ -206,7 +255,9 @@ function assemble(dataDir: string, values: ReadonlyMap<string, unknown>): Settin
   return result
 }
 
-/** Called for each wrong value or unknown key. Without it, the first problem is thrown. */
+/**
+ * Callback for each invalid value or unknown key. If none is given, the first problem is thrown.
+ */
 export type OnProblem = (problem: DpsError) => void
 
 function fail(problem: DpsError): never {
@@ -214,10 +265,11 @@ function fail(problem: DpsError): never {
 }
 
 /**
- * Reads the values of a `config.toml`, by key.
+ * Parses the text of a `config.toml` and returns its values by key.
  *
- * @param path only for messages
- * @throws INVALID_ARGUMENT naming the file, the key, the value and what is accepted, unless `onProblem` is given
+ * @param path the file's path, used only in error messages
+ * @throws INVALID_ARGUMENT with the file, key, value and accepted values, unless `onProblem` is
+ *   given
  */
 export async function parseConfigFile(
   content: string,
@@ -225,7 +277,8 @@ export async function parseConfigFile(
   onProblem: OnProblem = fail,
 ): Promise<ReadonlyMap<string, unknown>> {
   const values = new Map<string, unknown>()
-  // `init` writes a file that has only comments, and the parser is slow at these.
+  // Skip the parser if the file has only comments, like the one that `init` writes, because it is
+  // slow on them.
   if (!/^\s*[^#\s]/m.test(content)) return values
   const { parse } = await import('smol-toml')
   let document: Record<string, unknown>
@@ -261,9 +314,11 @@ export async function parseConfigFile(
 }
 
 /**
- * Reads values from variables `DPS_<SECTION>_<KEY>`. Ignores variables that resemble no setting.
+ * Parses the `DPS_<SECTION>_<KEY>` environment variables and returns their values by key. Variables
+ * that don't resemble any setting are ignored.
  *
- * @throws INVALID_ARGUMENT for a wrong value or a misspelled variable, unless `onProblem` is given
+ * @throws INVALID_ARGUMENT for an invalid value or a misspelled variable, unless `onProblem` is
+ *   given
  */
 export function parseEnvironment(
   env: Readonly<Record<string, string | undefined>>,
@@ -291,10 +346,10 @@ export function parseEnvironment(
 }
 
 /**
- * Parses a value that was given as text (a flag, or `config set`).
+ * Parses a setting's value from text, as given in a flag or to `config set`.
  *
- * @param origin what the user typed, like `--listen`
- * @throws INVALID_ARGUMENT naming the origin, the value and what is accepted
+ * @param origin the flag or key that the user typed, such as `--listen`, for use in error messages
+ * @throws INVALID_ARGUMENT with the origin, value and accepted values
  */
 export function parseSetting(key: string, value: string, origin = key): unknown {
   const row = settingOf(key)
@@ -306,9 +361,10 @@ export function parseSetting(key: string, value: string, origin = key): unknown 
 }
 
 /**
- * Parses a value that has the form of `config.toml`: `'10GiB'`, `false` or a list.
+ * Parses a setting's value as it would appear in `config.toml`, such as `'10GiB'`, `false` or a
+ * list.
  *
- * @throws INVALID_ARGUMENT naming the key, the value and what is accepted
+ * @throws INVALID_ARGUMENT with the key, value and accepted values
  */
 export function parseSettingValue(key: string, value: unknown): unknown {
   const row = settingOf(key)
@@ -317,7 +373,10 @@ export function parseSettingValue(key: string, value: unknown): unknown {
   return parsed
 }
 
-/** Variables that say which node a command is for. */
+/**
+ * The `DPS_` variables that are not settings. They select the node that a command talks to, and
+ * how.
+ */
 const NO_SETTINGS = ['DPS_PATH', 'DPS_COMMAND', 'DPS_NODE', 'DPS_TOKEN', 'DPS_CA', 'DPS_SHARED_KEY']
 const KEYS_HINT = 'list all settings with: dps-node config show'
 
@@ -344,30 +403,36 @@ function unknownKey(key: string, where: string): DpsError {
   })
 }
 
-/** Returns the value of a key from assembled settings. */
+/** Returns the value of the setting with the given key from a loaded `Settings` object. */
 export function settingValue(settings: Settings, key: string): unknown {
   const row = settingOf(key) as SettingRow
   return (settings[row.section] as Record<string, unknown>)[row.property]
 }
 
-/** Like {@link settingValue}, for output: a secret that is set is replaced by {@link HIDDEN}. */
+/**
+ * Returns a setting's value for display. Unlike {@link settingValue}, it replaces a non-empty
+ * secret with {@link HIDDEN}.
+ */
 export function shownValue(settings: Settings, key: string): unknown {
   return hideIfSecret(key, settingValue(settings, key))
 }
 
-/** Returns {@link HIDDEN} if the setting is a secret and is not empty, and otherwise the value. */
+/**
+ * Returns {@link HIDDEN} if the setting is a non-empty secret, and otherwise returns the value
+ * unchanged.
+ */
 export function hideIfSecret(key: string, value: unknown): unknown {
   return settingOf(key).shape.isSecret && value !== '' ? HIDDEN : value
 }
 
-/** Formats a value as TOML, for `config show` and the default file. */
+/** Formats a setting's value as TOML, for `config show` and `config.toml`. */
 export function formatSetting(key: string, value: unknown): string {
   return settingOf(key).shape.toToml(value)
 }
 
 /**
- * Returns the `config.toml` for a new data directory: every setting with its default, commented
- * out.
+ * Returns the text of `config.toml` for a new data directory. It lists every setting with its
+ * default value, commented out.
  */
 export function defaultConfigFile(): string {
   const lines = [
@@ -419,7 +484,10 @@ function isMissing(error: unknown): boolean {
 
 let version: string | undefined
 
-/** The folder of this package: the one above this file with a package.json, bundled or not. */
+/**
+ * Returns the root folder of this package, which is the nearest ancestor of this file that contains
+ * a `package.json`. This works whether or not the code is bundled.
+ */
 export function packageDir(): string {
   let directory = dirname(fileURLToPath(import.meta.url))
   while (!existsSync(join(directory, 'package.json')) && dirname(directory) !== directory) {
@@ -428,7 +496,7 @@ export function packageDir(): string {
   return directory
 }
 
-/** The `version` in this package's `package.json`. */
+/** Returns the `version` from this package's `package.json`. */
 export function packageVersion(): string {
   if (version !== undefined) return version
   const manifest = JSON.parse(readFileSync(join(packageDir(), 'package.json'), 'utf8'))

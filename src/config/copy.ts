@@ -1,6 +1,7 @@
 /**
- * Keeps the last valid `config.toml` as `config.toml.copy`. People edit the settings, so the copy never overrules the
- * file: errors and warnings only print the command that restores it.
+ * Keeps the last valid `config.toml` as `config.toml.copy`. Because users edit the file by hand,
+ * the copy is never restored automatically; errors and warnings only print the command that
+ * restores it.
  */
 import { promises } from 'node:fs'
 import { isDeepStrictEqual } from 'node:util'
@@ -14,10 +15,12 @@ import {
 } from './config.js'
 
 /**
- * Returns a DATA_LOSS error if `config.toml` is missing or is a truncation of its copy, and has lost settings that way.
- * Such a file still parses, so nothing else would notice.
+ * Returns a DATA_LOSS error if settings were lost because `config.toml` is missing or is a
+ * truncated version of its backup copy. Otherwise returns undefined. A truncated file usually still
+ * parses, so nothing else would detect this.
  *
- * @param options.ignoresEdits ignores a file that ends after a whole line, because a person may have deleted the rest
+ * @param options.ignoresEdits accepts a file that is cut off at the end of a line, because the user
+ *   may have deleted the rest on purpose
  */
 export async function lostSettingsError(
   dataDir: string,
@@ -37,8 +40,8 @@ export async function lostSettingsError(
 }
 
 /**
- * Updates the copy, if the file is valid. It never fails, so that a node also starts on a full disk. The caller must
- * have checked {@link lostSettingsError}.
+ * Updates the backup copy of `config.toml` if the file is valid. Errors are ignored, so that a node
+ * can start even on a full disk. The caller must check {@link lostSettingsError} first.
  */
 export async function updateConfigCopy(dataDir: string): Promise<void> {
   const path = configPathOf(dataDir)
@@ -47,6 +50,6 @@ export async function updateConfigCopy(dataDir: string): Promise<void> {
     await parseConfigFile(text, path)
     if ((await readValidCopy(path))?.text !== text) await writeFileDurably(`${path}.copy`, text)
   } catch {
-    // The next start tries again.
+    // The next start will retry.
   }
 }

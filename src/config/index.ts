@@ -1,9 +1,11 @@
 /**
- * Settings: combines defaults, file, environment and flags into one validated object.
+ * Settings: combines the defaults, `config.toml`, the environment and flags into one validated
+ * object.
  *
- * Goals: one table is the source of parsing, validation, the commented `config.toml`, `config
- * show` and the documentation. Every error names its setting.
- * Non-goals: deciding what a setting does; the parts of the node do that.
+ * Goals: a single table drives parsing, validation, the commented `config.toml`, `config show` and
+ * the documentation. Every error names the setting that caused it.
+ *
+ * Non-goals: deciding what a setting does, which is up to the node's components.
  */
 export * from './config.js'
 export { lostSettingsError, updateConfigCopy } from './copy.js'

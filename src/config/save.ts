@@ -1,4 +1,4 @@
-/** Changes one setting in `config.toml`. */
+/** Saves a single setting to `config.toml`. */
 import { promises } from 'node:fs'
 import { DpsError, renamePath, SerialQueue } from '../base/index.js'
 import { configPathOf, defaultConfigFile, formatSetting, parseConfigFile } from './config.js'
@@ -8,17 +8,21 @@ import { setInToml } from './set-in-toml.js'
 const saves = new SerialQueue()
 
 /**
- * Writes the setting into the file of a data directory, completely or not at all. Comments and other settings stay.
+ * Atomically writes one setting to the `config.toml` of a data directory, preserving comments and
+ * all other settings.
  *
- * @param value of the type that it has in `Settings`
- * @throws INVALID_ARGUMENT if the file or the value is invalid, DATA_LOSS if the file has lost settings
+ * @param value the new value, with the type that it has in `Settings`
+ * @throws INVALID_ARGUMENT if the file or the value is invalid
+ * @throws DATA_LOSS if settings are missing from the file
  */
 export function saveSetting(dataDir: string, key: string, value: unknown): Promise<void> {
   return saves.run(async () => {
-    // Every command loads this file, and most of them must not load `fs/promises`.
+    // Access `fs/promises` lazily, because every command loads this file and most of them must not
+    // load that module.
     const { open, readFile, rm } = promises
     const path = configPathOf(dataDir)
-    // Saving would replace the copy, which is the only place that still has them.
+    // Don't save if settings were lost, because that would overwrite the backup copy, which is the
+    // only place that still has them.
     const loss = await lostSettingsError(dataDir)
     if (loss !== undefined) throw loss
     const before = await readFile(path, 'utf8').catch((error: NodeJS.ErrnoException) => {

@@ -1,9 +1,16 @@
 /**
- * Changes one key in the lines of a TOML file, so that comments and order stay. It only understands `[section]`
- * headers and `key = value`. The caller must parse the result and check that the key has the new value.
+ * Changes one key in a TOML file by editing its lines, which preserves comments and ordering. It
+ * understands only `[section]` headers and `key = value` lines, so the caller must parse the result
+ * and check that the key has the new value.
  */
 
-/** @param value as TOML text */
+/**
+ * Returns `content` with `key` (in the form `section.name`) set to `value`. It replaces an existing
+ * or commented-out assignment if there is one, and otherwise adds the key, along with its section
+ * if necessary.
+ *
+ * @param value the new value as TOML text
+ */
 export function setInToml(content: string, key: string, value: string): string {
   const [section, name] = key.split('.') as [string, string]
   const eol = content.includes('\r\n') ? '\r\n' : '\n'
@@ -28,7 +35,7 @@ export function setInToml(content: string, key: string, value: string): string {
       lines.splice(at, end - at + 1, `${indentOf(text)}${assignment}${comment}`)
       return lines.join(eol)
     }
-    // Skips the other lines of the value, because they could look like keys.
+    // Skip the remaining lines of a multi-line value, because they could look like keys.
     if (found !== undefined) {
       at = last = valueEnd(lines, at)
     } else if (commented === -1 && commentedKeyOf(text) === name) {
@@ -72,7 +79,10 @@ function indentOf(line: string): string {
   return /^\s*/.exec(line)![0]
 }
 
-/** Returns the last line of the value that starts at line `from`. Arrays may span several lines. */
+/**
+ * Returns the index of the last line of the value that starts on line `from`. Arrays may span
+ * several lines.
+ */
 function valueEnd(lines: readonly string[], from: number): number {
   let depth = 0
   for (let at = from; at < lines.length; at++) {

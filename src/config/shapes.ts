@@ -1,20 +1,39 @@
 /**
- * Types of setting values. Each one defines how a value is read from text (flag, environment) and
- * from TOML, how it is written, and how the accepted values are described. Parsers refuse
- * anything else.
+ * The value types ("shapes") that a setting can have, and the parsers for sizes and durations.
+ *
+ * A {@link Shape} keeps together everything that must agree about one type: how to parse it from
+ * text (a flag or environment variable), how to parse it from TOML, how to write it as TOML, and
+ * how to describe the accepted values to the user. For numeric shapes, the description is built
+ * from the same limits that the parsers enforce.
+ *
+ * Parsers never throw. They return undefined for any value that they don't accept, and the caller,
+ * which knows the key and where the value came from, builds the error.
+ *
+ * Sizes and durations round-trip exactly. They are parsed with integer arithmetic, a value that is
+ * not a whole number of bytes or milliseconds is rejected, and formatting never rounds.
+ * `config set` relies on this when it reads back the value that it wrote.
+ *
+ * Every command loads this file, so network addresses get only a syntactic check that doesn't need
+ * libp2p. The file also contains the fuzzy matching behind "did you mean" hints.
  */
 import { isIP } from 'node:net'
 import { isHost, isHttpUrl, isMailAddress, isMailServer, splitHostPort } from '../node/index.js'
 
-/** One type of value. A parser returns `undefined` for a value that is not accepted. */
+/**
+ * Defines how one type of setting value is parsed, formatted and described. Its parsers return
+ * `undefined` for a value that is not accepted.
+ */
 export interface Shape<T = unknown> {
-  /** Description of the accepted values, used after "accepted: ". */
+  /** Description of the accepted values, phrased to follow "accepted: ". */
   readonly accepts: string
-  /** For a list: the type of its items. */
+  /** The shape of each item, if this shape is a list. */
   readonly item?: Shape<string>
-  /** All accepted words, when there is a fixed set. Used for shell completion. */
+  /** The accepted values, if they form a fixed set. Used for shell completion. */
   readonly words?: readonly string[]
-  /** The value is a password, or may contain one. Only `config get` with its key prints it. */
+  /**
+   * True if the value is a password or may contain one. Only `config get` with the exact key prints
+   * such a value.
+   */
   readonly isSecret?: boolean
   fromText(text: string): T | undefined
   fromToml(value: unknown): T | undefined
@@ -43,7 +62,7 @@ const BOOLEANS: Record<string, boolean | undefined> = Object.assign(Object.creat
   off: false,
 })
 
-/** A whole number from `min` to `max`, both included. */
+/** Returns the shape of an integer from `min` to `max`, inclusive. */
 export function integer(min: number, max: number): Shape<number> {
   const check = (value: number) =>
     Number.isInteger(value) && value >= min && value <= max ? value : undefined
@@ -55,6 +74,7 @@ export function integer(min: number, max: number): Shape<number> {
   }
 }
 
+/** Returns the shape of a value that must be one of the given words. */
 export function choice<T extends string>(words: readonly T[]): Shape<T> {
   const find = (value: unknown) => words.find((word) => word === value)
   return {
@@ -66,7 +86,10 @@ export function choice<T extends string>(words: readonly T[]): Shape<T> {
   }
 }
 
-/** A list: an array in TOML; as text, items separated by commas, or an array in brackets. */
+/**
+ * Returns the shape of a list. In TOML it is an array; as text, it is either comma-separated items
+ * or a JSON array.
+ */
 export function list(item: Shape<string>): Shape<string[]> {
   const all = (values: readonly unknown[]) => {
     const parsed = values.map((value) => item.fromToml(value))
@@ -90,7 +113,10 @@ export function list(item: Shape<string>): Shape<string[]> {
   }
 }
 
-/** A size in bytes, such as `4096`, `256KiB` or `1.5GB`. `word` means 0. */
+/**
+ * Returns the shape of a size in bytes, written as `4096`, `256KiB` or `1.5GB`, for example. The
+ * optional keyword `word`, such as `auto`, is parsed as 0, or as -1 if `minBytes` is 0.
+ */
 export function size(limits: {
   word?: string
   minBytes: number
@@ -101,7 +127,7 @@ export function size(limits: {
     bytes !== undefined && Number.isSafeInteger(bytes) && bytes >= limits.minBytes && bytes <= max
       ? bytes
       : undefined
-  // The word stands for 0, or for -1 where 0 is a size.
+  // The keyword is represented by 0, or by -1 if 0 is a valid size.
   const ofWord = limits.minBytes === 0 ? -1 : 0
   const fromText = (text: string) => (text === limits.word ? ofWord : check(parseSize(text)))
   const upTo = limits.maxBytes === undefined ? '' : ` to ${formatSize(limits.maxBytes)}`
@@ -119,7 +145,8 @@ export function size(limits: {
 }
 
 /**
- * A duration in milliseconds, such as `30s`, `1h30m` or `7d`. `word` means 0. A unit is required.
+ * Returns the shape of a duration in milliseconds, written with a unit, as in `30s`, `1h30m` or
+ * `7d`. The optional keyword `word`, such as `never`, is parsed as 0.
  */
 export function duration(limits: { word?: string; minMs: number; maxMs?: number }): Shape<number> {
   const max = limits.maxMs ?? Number.MAX_SAFE_INTEGER
@@ -147,8 +174,8 @@ function textShape(accepts: string, accept: (text: string) => boolean): Shape<st
 }
 
 /**
- * Text values. Addresses get only a simple check here, so that libp2p is not loaded; the host
- * checks them fully.
+ * The shapes of text values. To avoid loading libp2p, addresses get only a basic check here; the
+ * network host validates them fully.
  */
 export const text = {
   name: (accepts: string) =>
@@ -225,7 +252,7 @@ export const text = {
   }),
 }
 
-/** Checks the form of a base58btc peer id (Ed25519, secp256k1 or RSA). */
+/** Checks whether a string has the form of a base58btc peer id (Ed25519, secp256k1 or RSA). */
 export function hasPeerIdForm(value: string): boolean {
   return /^(12D3KooW[1-9A-HJ-NP-Za-km-z]{44}|16Uiu2HA[1-9A-HJ-NP-Za-km-z]{45,46}|Qm[1-9A-HJ-NP-Za-km-z]{44})$/.test(
     value,
@@ -238,7 +265,10 @@ function isNetwork(value: string): boolean {
   return value === 'private' || (family !== 0 && Number(bits) <= (family === 4 ? 32 : 128))
 }
 
-/** Accepts TCP addresses, and QUIC addresses without host names. */
+/**
+ * Checks whether a string is a supported multiaddr: TCP with an IP address or host name, or QUIC
+ * with an IP address.
+ */
 function isMultiaddr(value: string): boolean {
   const match =
     /^\/(ip4|ip6|dns|dns4|dns6)\/([^/]+)\/tcp\/(\d{1,5})(?:\/p2p\/([^/]+))?$/.exec(value) ??
@@ -257,7 +287,10 @@ function isMultiaddr(value: string): boolean {
   return isHost(host)
 }
 
-/** A single letter means a power of 1024, as in `dd`, `du` and `truncate`. */
+/**
+ * Number of bytes in each size unit. A single letter means a power of 1024, as in `dd`, `du` and
+ * `truncate`.
+ */
 const SIZE_UNITS: Record<string, number> = Object.assign(Object.create(null), {
   '': 1,
   k: 1024,
@@ -279,8 +312,8 @@ const SIZE_UNITS: Record<string, number> = Object.assign(Object.create(null), {
 })
 
 /**
- * Parses a size such as `4096`, `256KiB`, `10G` or `1.5 GB` (case doesn't matter). Returns
- * undefined when it is malformed or not a whole number of bytes.
+ * Parses a size such as `4096`, `256KiB`, `10G` or `1.5 GB` into bytes, ignoring case. Returns
+ * undefined if it is malformed or is not a whole number of bytes.
  */
 export function parseSize(value: string): number | undefined {
   const match = /^(\d{1,16})(?:\.(\d{1,9}))?\s?([A-Za-z]{0,3})$/.exec(value)
@@ -290,7 +323,11 @@ export function parseSize(value: string): number | undefined {
   return scaled(match[1]!, match[2], unit)
 }
 
-/** Calculates with whole numbers, because binary fractions are inexact (0.1 of 10 must be 1). */
+/**
+ * Multiplies a decimal number by a unit, and returns undefined unless the result is a safe integer.
+ * It uses integer arithmetic because floating-point fractions are inexact (0.1 times 10 must be
+ * exactly 1).
+ */
 function scaled(whole: string, fraction: string | undefined, unit: number): number | undefined {
   const decimals = fraction?.length ?? 0
   const digits = BigInt(whole + (fraction ?? '')) * BigInt(unit)
@@ -300,7 +337,10 @@ function scaled(whole: string, fraction: string | undefined, unit: number): numb
   return Number.isSafeInteger(result) ? result : undefined
 }
 
-/** Returns a text that {@link parseSize} reads back exactly, with the largest unit that divides the size: `256KiB`. */
+/**
+ * Formats a size with the largest unit that divides it evenly, such as `256KiB`, so that
+ * {@link parseSize} reads it back exactly.
+ */
 export function formatSize(bytes: number): string {
   for (const unit of ['PiB', 'PB', 'TiB', 'TB', 'GiB', 'GB', 'MiB', 'MB', 'KiB', 'KB']) {
     const factor = SIZE_UNITS[unit.toLowerCase()]!
@@ -319,8 +359,8 @@ const DURATION_UNITS: readonly (readonly [string, number])[] = [
 ]
 
 /**
- * Parses a duration such as `30s`, `1.5h` or `1h30m` into milliseconds. Each unit may occur once,
- * largest first. Returns undefined when it is malformed.
+ * Parses a duration such as `30s`, `1.5h` or `1h30m` into milliseconds. Each unit may appear once,
+ * in descending order. Returns undefined if the text is malformed.
  */
 export function parseDuration(value: string): number | undefined {
   if (!/^(\d{1,15}(\.\d{1,9})?(ms|[wdhms]))+$/.test(value)) return undefined
@@ -337,7 +377,10 @@ export function parseDuration(value: string): number | undefined {
   return Number.isSafeInteger(total) ? total : undefined
 }
 
-/** Returns the text with the largest units that {@link parseDuration} reads back exactly. */
+/**
+ * Formats a duration in milliseconds with the largest possible units, such as `1h30m`, so that
+ * {@link parseDuration} reads it back exactly.
+ */
 export function formatDuration(ms: number): string {
   if (ms === 0) return '0s'
   let rest = ms
@@ -357,16 +400,16 @@ function ifText<T>(value: unknown, parse: (text: string) => T | undefined): T | 
 }
 
 /**
- * Formats a TOML basic string. JSON has the same escapes, except that TOML also requires DEL to
- * be escaped.
+ * Formats a value as a TOML basic string. JSON uses the same escapes, except that TOML also
+ * requires DEL to be escaped.
  */
 function tomlString(value: unknown): string {
   return JSON.stringify(String(value)).replaceAll('\u007f', '\\u007F')
 }
 
 /**
- * Returns the candidate with the fewest edits, at most a third of the word's length; undefined
- * when none is close.
+ * Returns the candidate with the smallest edit distance from `word`, ignoring case. Returns
+ * undefined if no candidate is within a third of the word's length (one edit is always allowed).
  */
 export function nearestOf(word: string, candidates: readonly string[]): string | undefined {
   let best: string | undefined
@@ -381,7 +424,10 @@ export function nearestOf(word: string, candidates: readonly string[]): string |
   return best
 }
 
-/** Damerau-Levenshtein distance (optimal string alignment). */
+/**
+ * Returns the Damerau-Levenshtein distance between two strings, using the optimal string alignment
+ * variant.
+ */
 export function editDistance(a: string, b: string): number {
   let beforeLast: number[] = []
   let last = Array.from({ length: b.length + 1 }, (_, index) => index)

@@ -1,6 +1,20 @@
 /**
- * The table of all settings, with the key, meaning, default and accepted values of each. See
- * config.ts.
+ * The table of all settings, with each one's key, description, default and accepted values.
+ *
+ * This table is the single source of truth. `config.ts` derives parsing, validation, environment
+ * variable names, the commented `config.toml`, `config show` and docs/reference/settings.md from
+ * it, and command-line flags take their defaults and validation from it too.
+ *
+ * The table mirrors the structure of {@link Settings}, and its type is derived from that interface.
+ * The compiler therefore rejects a required property that has no row, and a row whose default or
+ * shape has the wrong type.
+ *
+ * Each setting has two names. The property is used in code and includes the unit, like
+ * `dialTimeoutMs`. The key is what users type, like `network.dial_timeout`; it must have the form
+ * `section.name`, and must stay stable because existing files and environments use it.
+ *
+ * The `doc` strings are written for users. The order of the rows is their order in `config.toml`,
+ * so the settings of a section must stay together.
  */
 
 import { HOUR_MS, MEMORY_BYTES_MIN, MINUTE_MS } from '../base/index.js'
@@ -8,25 +22,33 @@ import type { NodeSettings } from '../node/index.js'
 import { boolean, choice, duration, integer, list, type Shape, size, text } from './shapes.js'
 
 /**
- * All settings of a node and its commands. Sizes are in bytes, durations in milliseconds. Get them from `loadSettings`.
- * docs/reference/settings.md describes each one under its key, like `publish.chunk_size`.
+ * All settings of a node and its commands, as returned by `loadSettings`. Sizes are in bytes and
+ * durations in milliseconds. docs/reference/settings.md describes each setting under its key, such
+ * as `publish.chunk_size`.
  */
 export interface Settings extends NodeSettings {
-  /** Defaults of the command `publish`. */
+  /** Defaults for the `publish` command. */
   publish: {
-    /** 0: automatic, grows with the offset in the file. */
+    /**
+     * Chunk size in bytes. 0 means automatic, in which case the size grows with the offset in the
+     * file.
+     */
     chunkSizeBytes: number
-    /** Cuts files at offsets, or by their content. Changes the CID. */
+    /**
+     * Whether files are split at fixed offsets or at content-defined boundaries. The choice affects
+     * the CID.
+     */
     chunker: 'fixed' | 'fastcdc'
     /** Number of copies to create on other peers. */
     replicate: number
-    /** How long published files stay pinned. 0: for ever. */
+    /** How long published files stay pinned, in milliseconds. 0 means forever. */
     ttlMs: number
     pin: boolean
   }
   /**
-   * Defaults of the commands that read. They fail when no peer answers for `timeoutMs`, and fetch no folder with more
-   * than `maxEntries`. `ipfsGateways` are origins like `https://ipfs.example.org`.
+   * Defaults for the commands that read content. They fail if no peer responds for `timeoutMs`, and
+   * don't fetch folders with more than `maxEntries` entries. `ipfsGateways` lists origins such as
+   * `https://ipfs.example.org`.
    */
   get: { timeoutMs: number; maxEntries: number; ipfsGateways: string[] }
   /** Whether commands print JSON, and whether they show progress bars on a terminal. */
@@ -49,10 +71,13 @@ export type SectionName = Exclude<
   | 'commandForm'
 >
 
-/** One setting. `key` is its name in the file and in commands (`network.max_connections`). */
+/**
+ * The definition of one setting. `key` is its name in `config.toml` and in commands, such as
+ * `network.max_connections`.
+ */
 export interface Setting<T = unknown> {
   key: string
-  /** The description for users, in `config.toml` and docs/reference/settings.md. */
+  /** The user-facing description, shown in `config.toml` and docs/reference/settings.md. */
   doc: string
   /** The default value. */
   fallback: T
@@ -61,7 +86,7 @@ export interface Setting<T = unknown> {
 
 type Table = { [S in SectionName]: { [P in keyof Settings[S]]: Setting<Settings[S][P]> } }
 
-// JavaScript timers are limited to 31 bits of milliseconds.
+// JavaScript timers can't exceed 2^31 - 1 milliseconds, which is just under 25 days.
 const INTERVAL_MS_MAX = 24 * 24 * HOUR_MS
 
 const TABLE: Table = {
@@ -576,7 +601,7 @@ export const SETTING_ROWS: readonly SettingRow[] = (Object.keys(TABLE) as Sectio
 export const BY_KEY = new Map(SETTING_ROWS.map((row) => [row.key, row]))
 export const SECTIONS = [...new Set(SETTING_ROWS.map((row) => row.key.split('.')[0]!))]
 
-/** Returns every setting, in the order of the file. */
+/** Returns the definitions of all settings, in the order in which they appear in `config.toml`. */
 export function settingsTable(): readonly Setting[] {
   return SETTING_ROWS
 }

@@ -1,7 +1,7 @@
 /**
- * Builds trees of manifests in one pass, while the children become known. Each node is filled from
- * the left, and is emitted when the next child doesn't fit. So only one node for each level is in
- * memory.
+ * Builds manifest trees in a single streaming pass over their children. Nodes are filled from left
+ * to right, and a node is emitted as soon as the next child doesn't fit, so only one node per level
+ * is held in memory.
  */
 import type { CID } from 'multiformats/cid'
 import { assert, DpsError } from '../base/index.js'
@@ -28,7 +28,7 @@ import {
 import { checkFileRoot } from './shape.js'
 import { childBytes, directoryEntryBytes, hasRoom } from './sizes.js'
 
-/** Stores a manifest. The builder waits for it before it continues. */
+/** A callback that stores a finished manifest. The builder awaits it before continuing. */
 export type EmitManifest = (block: ManifestBlock) => Promise<void> | void
 
 function blockOf(manifest: Manifest): ManifestBlock {
@@ -53,7 +53,7 @@ class FileLevel {
     return this.digests.length === MANIFEST_CHILDREN_MAX
   }
 
-  /** Returns the node, and empties the level for the next one. */
+  /** Returns the accumulated children as a node, and resets the level for the next node. */
   take(level: number, root?: FileRoot): FileNode {
     const { digests, sizesBytes, sizeBytes, chunks } = this
     this.digests = []
@@ -68,7 +68,7 @@ class FileLevel {
 }
 
 /**
- * Builds the manifests of one file.
+ * Builds the manifest tree of one file.
  *
  * If `add` returns a promise, await it before the next call. The builder can't be used after an
  * error.
@@ -83,8 +83,9 @@ export class FileTreeBuilder {
   #finished = false
 
   /**
-   * @param chunking the parameters that the chunks were cut with. The manifest records only those
-   * that had an effect on this content.
+   * Creates a builder that passes each finished manifest to `emit`.
+   * @param chunking the parameters used to split the file into chunks. The manifest records only
+   *   those that affected this file.
    * @throws INVALID_ARGUMENT if the chunking is not allowed in a manifest
    */
   constructor(chunking: Chunking, emit: EmitManifest) {
@@ -93,9 +94,9 @@ export class FileTreeBuilder {
   }
 
   /**
-   * Adds the next chunk. If a manifest is full, it is emitted first.
-   * @param digest copied
-   * @throws INVALID_ARGUMENT if the content becomes larger than 256 TiB
+   * Appends the next chunk, first emitting the current manifest if it is full.
+   * @param digest the chunk's digest. It is copied, so the caller may reuse the buffer
+   * @throws INVALID_ARGUMENT if the file would exceed 256 TiB
    */
   add(digest: Digest, sizeBytes: number): Promise<void> | void {
     assert(!this.#finished, 'a chunk was added to a finished file')
@@ -104,14 +105,15 @@ export class FileTreeBuilder {
     this.#sizeBytes += sizeBytes
     this.#chunks++
     this.#lastBytes = sizeBytes
-    // Copied, because callers pass views on buffers that they keep or reuse.
+    // Copy the digest, because callers pass views of buffers that they keep or reuse.
     const own = digest.slice()
     const leaf = this.#levels[0]!
     if (!leaf.full) return leaf.push(own, sizeBytes, 1)
     return this.#flush(0).then(() => leaf.push(own, sizeBytes, 1))
   }
 
-  // Decoders reject a manifest with chunk lengths that its chunker doesn't produce.
+  // Check the chunk's length here, because decoders reject a manifest with lengths that its chunker
+  // can't produce.
   #checkSize(sizeBytes: number): void {
     const most = chunkBytesMax(this.#chunking)
     assert(sizeBytes > 0 && sizeBytes <= most, `a chunk of ${sizeBytes} bytes, ${most} at most`)
@@ -130,7 +132,7 @@ export class FileTreeBuilder {
     assert(this.#lastBytes >= least, `a chunk of ${this.#lastBytes} bytes before the last`)
   }
 
-  /** Emits the node of a level, and adds it to the level above. */
+  /** Emits the node at the given level and adds it as a child to the level above. */
   async #flush(index: number): Promise<void> {
     const node = this.#levels[index]!.take(index)
     if (this.#levels[index + 1]?.full) await this.#flush(index + 1)
@@ -145,13 +147,14 @@ export class FileTreeBuilder {
   }
 
   /**
-   * Emits the remaining manifests, the root last.
-   * @param wholeSha256 sha2-256 of the whole content
+   * Emits the remaining manifests, ending with the root, and returns the file's CID, size and chunk
+   * count.
+   * @param wholeSha256 the SHA-256 of the entire file
    */
   async finish(wholeSha256: Digest): Promise<{ cid: CID; sizeBytes: number; chunks: number }> {
     assert(!this.#finished, 'a file was finished twice')
     this.#finished = true
-    // The loop can add a level, if the top one is full.
+    // The loop may add a level if the top one is full.
     for (let index = 0; index < this.#levels.length - 1; index++) await this.#flush(index)
     const sizeBytes = this.#sizeBytes
     const chunks = this.#chunks
@@ -161,7 +164,7 @@ export class FileTreeBuilder {
     }
     const top = this.#levels.length - 1
     const node = this.#levels[top]!.take(top, root)
-    // Decoders must accept every file_id that is returned.
+    // Never return a file_id whose manifest a decoder would reject.
     checkFileRoot(node, root)
     const block = blockOf(node)
     await this.#emit(block)
@@ -177,7 +180,8 @@ class DirectoryLevel<Item> {
 }
 
 /**
- * Builds the manifests of one directory. If `add` returns a promise, await it before the next call.
+ * Builds the manifest tree of one directory. If `add` returns a promise, await it before the next
+ * call.
  */
 export class DirectoryTreeBuilder {
   readonly #emit: EmitManifest
@@ -192,7 +196,8 @@ export class DirectoryTreeBuilder {
   }
 
   /**
-   * Adds the next entry. Entries come in the byte order of their names (see `compareNames`).
+   * Appends the next entry. Entries must be added in the byte order of their names (see
+   * `compareNames`).
    * @throws INVALID_ARGUMENT if the name is invalid, a duplicate or out of order
    */
   add(entry: DirectoryEntry): Promise<void> | void {
@@ -252,7 +257,9 @@ export class DirectoryTreeBuilder {
   }
 
   /**
-   * Emits the remaining manifests, the root last. `sizeBytes` is the content below, `entries` counts direct entries.
+   * Emits the remaining manifests, ending with the root, and returns the directory's CID.
+   * `sizeBytes` is the total size of all files below it, and `entries` is the number of direct
+   * entries.
    */
   async finish(): Promise<{ cid: CID; sizeBytes: number; entries: number }> {
     const totals = { sizeBytes: this.#sizeBytes, entries: this.#entries }

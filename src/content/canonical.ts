@@ -1,10 +1,10 @@
 /**
- * Checks that protobuf bytes are in canonical form, so that a manifest has only one encoding:
- * fields in the order of their numbers, no unknown or duplicate fields, the shortest form of each
- * number, and no default values.
+ * Checks that protobuf bytes are in canonical form, so that each manifest has exactly one encoding:
+ * fields in ascending order, no unknown or duplicate fields, minimal varints, and no default
+ * values.
  *
- * Decoding and encoding again would detect the same, but takes 5 ms for a full manifest, or 20 ms
- * of garbage collection for a wide directory. This code reads each byte once and creates no
+ * Decoding and re-encoding would detect the same violations, but takes 5 ms for a full manifest, or
+ * 20 ms of garbage collection for a wide directory. This code reads each byte once and allocates no
  * objects.
  */
 import { isUtf8 } from 'node:buffer'
@@ -14,14 +14,20 @@ import { COMPOSED_CHILDREN_MAX, MANIFEST_CHILDREN_MAX } from './manifest.js'
 
 export interface Field {
   type: 'uint32' | 'uint64' | 'bytes' | 'text' | Schema
-  /** Largest number of times that the field may occur. @default once, as a singular field */
+  /**
+   * Maximum number of times that the field may occur.
+   * @default once, as a singular field
+   */
   times?: number
-  /** Whether the field may be present with its default value. Repeated fields always may. */
+  /**
+   * Whether the field may be encoded with its default value. This is always allowed for repeated
+   * fields.
+   */
   optional?: true
 }
 
 export interface Schema {
-  /** Fields by their number. */
+  /** The message's fields, keyed by field number. */
   fields: Record<number, Field>
   /** Whether all fields belong to one oneof. */
   oneof?: true
@@ -32,7 +38,8 @@ const VARINT = 0
 const DELIMITED = 2
 
 /**
- * @throws INVALID_ARGUMENT if the bytes are not the canonical encoding of a message of this schema
+ * Checks that `bytes` is the canonical encoding of a message with the given schema.
+ * @throws INVALID_ARGUMENT if it is not
  */
 export function checkCanonical(bytes: Uint8Array, schema: Schema): void {
   const scan = new Scan(bytes)
@@ -142,8 +149,8 @@ const CHUNKING: Schema = {
 }
 
 /**
- * The schema of `manifest.proto` for {@link checkCanonical}. A test compares it with the generated
- * code.
+ * The schema of `manifest.proto`, in the form that {@link checkCanonical} expects. A test keeps it
+ * in sync with the generated code.
  */
 export const MANIFEST_SCHEMA: Schema = {
   oneof: true,

@@ -1,52 +1,67 @@
 /**
- * Cuts content into chunks. The boundaries depend on the bytes and their offsets, never on
- * the total length. So a stream of unknown length gets the same chunks, and the same file_id, as a
+ * Splits files into chunks. Chunk boundaries depend only on the bytes and their offsets, never on
+ * the total length, so a stream of unknown length gets the same chunks and the same file_id as a
  * file with the same bytes.
  */
 import { AssertionError, DpsError } from '../base/index.js'
 
-/** Fixed-size chunking. The size may change at some offsets, so that large files have fewer chunks. */
+/**
+ * Parameters for fixed-size chunking. The chunk size may change at certain offsets, so that large
+ * files have fewer chunks.
+ */
 export interface FixedChunking {
   kind: 'fixed'
   /**
-   * In ascending order, the first one from offset 0. Each chunk that starts at or after
-   * `fromOffset` is `sizeBytes` long.
+   * The chunk sizes, in ascending order of offset and starting at offset 0. Chunks that start at or
+   * after `fromOffset` are `sizeBytes` long, until the next step applies.
    */
   steps: { fromOffset: number; sizeBytes: number }[]
 }
 
-/** Content-defined chunking with FastCDC (Xia et al., USENIX ATC 2016). Needs `minBytes < avgBytes < maxBytes`. */
+/**
+ * Parameters for content-defined chunking with FastCDC (Xia et al., USENIX ATC 2016). Requires
+ * `minBytes < avgBytes < maxBytes`.
+ */
 export interface FastCdcChunking {
   kind: 'fastcdc'
   minBytes: number
-  /** Must be a power of two. */
+  /** Target average chunk size, in bytes. Must be a power of two. */
   avgBytes: number
   maxBytes: number
-  /** Normalisation level of the paper, from 0 to 3: by how many bits the two masks differ from log2(avgBytes). */
+  /**
+   * The normalization level from the paper, 0 to 3: the number of bits by which each of the two
+   * masks differs from log2(avgBytes).
+   */
   normalization: number
 }
 
-/** How a file is cut into chunks. It is part of the manifest, so it decides the file's CID. */
+/**
+ * Describes how a file is split into chunks. It is recorded in the manifest, so it affects the
+ * file's CID.
+ */
 export type Chunking = FixedChunking | FastCdcChunking
 
 const KIB = 1024
 const MIB = 1024 * KIB
 const GIB = 1024 * MIB
 
-/** Smallest chunk size of a chunking. Below it, the overhead of records and manifests becomes noticeable. */
+/**
+ * Minimum configurable chunk size, in bytes. With smaller chunks, the overhead of records and
+ * manifests becomes noticeable.
+ */
 export const MIN_CHUNK_BYTES = 64 * KIB
-/** Largest size of a chunk. Slabs, frames and database values are designed for it. */
+/** Maximum chunk size, in bytes. Slabs, frames and database values are sized for it. */
 export const MAX_CHUNK_BYTES = 4 * MIB
 
-/** Largest content of a file or of a manifest's tree: 256 TiB. */
+/** Maximum size of a file, or of everything in a manifest tree: 256 TiB. */
 export const MAX_CONTENT_BYTES = 2 ** 48
 
-/** Largest number of steps in a {@link FixedChunking}. The default uses three. */
+/** Maximum number of steps in a {@link FixedChunking}. The default chunking uses three. */
 export const STEPS_MAX = 16
 
 /**
- * The default chunking. It must never change, because it decides every file_id. 2 MiB is the limit
- * of an IPFS block, so every chunk can be served to IPFS.
+ * The default chunking. It must never change, because every file_id depends on it. Chunks stay
+ * within the IPFS block size limit of 2 MiB, so that all of them can be served to IPFS.
  */
 export const AUTO_CHUNKING: FixedChunking = {
   kind: 'fixed',
@@ -57,12 +72,18 @@ export const AUTO_CHUNKING: FixedChunking = {
   ],
 }
 
-/** @throws INVALID_ARGUMENT if the size is not from 64 KiB to 4 MiB */
+/**
+ * Returns a chunking that uses chunks of `sizeBytes` throughout the file.
+ * @throws INVALID_ARGUMENT if the size is not between 64 KiB and 4 MiB
+ */
 export function fixedChunking(sizeBytes: number): FixedChunking {
   return checkChunking({ kind: 'fixed', steps: [{ fromOffset: 0, sizeBytes }] })
 }
 
-/** Chunks of 64 KiB to 1 MiB, on average 256 KiB like those of the default's first step. */
+/**
+ * Returns the standard FastCDC parameters: chunks of 64 KiB to 1 MiB, averaging 256 KiB to match
+ * the first step of the default chunking.
+ */
 export function fastCdcChunking(): FastCdcChunking {
   return {
     kind: 'fastcdc',
@@ -74,8 +95,9 @@ export function fastCdcChunking(): FastCdcChunking {
 }
 
 /**
- * The parameters that had an effect on content of this size: only the steps that it reached. So
- * explicit 256 KiB chunks and the default produce the same file_id up to 256 MiB.
+ * Returns the chunking without the steps that a file of `totalBytes` never reaches. As a result,
+ * explicit 256 KiB chunks and the default chunking produce the same file_id for files up to 256
+ * MiB.
  */
 export function effectiveChunking<T extends Chunking>(chunking: T, totalBytes: number): T
 export function effectiveChunking(chunking: Chunking, totalBytes: number): Chunking {
@@ -84,12 +106,17 @@ export function effectiveChunking(chunking: Chunking, totalBytes: number): Chunk
   return { kind: 'fixed', steps }
 }
 
-/** Length of the chunk that starts at `offset`, if the content is long enough. */
+/**
+ * Returns the length of the chunk that starts at `offset`, assuming that the file is long enough.
+ */
 export function chunkSizeAt(chunking: FixedChunking, offset: number): number {
   return stepAt(chunking, offset).sizeBytes
 }
 
-/** Offset at which the chunk that contains `offset` ends, if the content is long enough. */
+/**
+ * Returns the end offset of the chunk that contains `offset`, assuming that the file is long
+ * enough.
+ */
 export function borderAfter(chunking: FixedChunking, offset: number): number {
   const { fromOffset, sizeBytes } = stepAt(chunking, offset)
   return offset + sizeBytes - ((offset - fromOffset) % sizeBytes)
@@ -101,7 +128,7 @@ function stepAt({ steps }: FixedChunking, offset: number): FixedChunking['steps'
   return steps[index]!
 }
 
-/** Number of chunks of a content with `totalBytes`. */
+/** Returns the number of chunks in a file of `totalBytes` bytes. */
 export function chunkCount(chunking: FixedChunking, totalBytes: number): number {
   const { steps } = chunking
   let count = 0
@@ -112,7 +139,10 @@ export function chunkCount(chunking: FixedChunking, totalBytes: number): number 
   return count
 }
 
-/** Offset of the chunk with this index, if the content is long enough. */
+/**
+ * Returns the start offset of the chunk with the given index, assuming that the file is long
+ * enough.
+ */
 export function offsetOfChunk(chunking: FixedChunking, index: number): number {
   const { steps } = chunking
   let left = index
@@ -124,13 +154,16 @@ export function offsetOfChunk(chunking: FixedChunking, index: number): number {
   throw new AssertionError(`no chunk ${index}`)
 }
 
-/** Length of the longest chunk that this chunking can produce. */
+/** Returns the maximum chunk size, in bytes, that the given chunking can produce. */
 export function chunkBytesMax(chunking: Chunking): number {
   if (chunking.kind === 'fastcdc') return chunking.maxBytes
   return Math.max(...chunking.steps.map((step) => step.sizeBytes))
 }
 
-/** @throws INVALID_ARGUMENT with the name of the invalid parameter */
+/**
+ * Validates the chunking parameters and returns them unchanged.
+ * @throws INVALID_ARGUMENT naming the invalid parameter
+ */
 export function checkChunking<T extends Chunking>(chunking: T): T
 export function checkChunking(chunking: Chunking): Chunking {
   if (chunking.kind === 'fixed') checkFixed(chunking)
@@ -149,8 +182,8 @@ function checkFixed({ steps }: FixedChunking): void {
       if (fromOffset !== 0) throw bad('the first step does not start at offset 0')
       continue
     }
-    // A step with an unchanged size would be a second form of the same chunking. A step that starts
-    // inside a chunk would leave the size of that chunk undefined.
+    // A step that doesn't change the size would give the same chunking a second representation. A
+    // step that starts inside a chunk would leave that chunk's size undefined.
     const span = fromOffset - before.fromOffset
     if (!Number.isSafeInteger(fromOffset) || span <= 0 || fromOffset > MAX_CONTENT_BYTES) {
       throw bad(`step ${index} starts at offset ${fromOffset}`)
@@ -184,13 +217,15 @@ function bad(why: string): DpsError {
   return new DpsError('INVALID_ARGUMENT', `chunking: ${why}`)
 }
 
-/** Cuts one content into chunks, from its start to its end. */
+/**
+ * Finds the chunk boundaries of a single file, which it processes sequentially from start to end.
+ */
 export interface Cutter {
   /**
-   * Returns the length of the next chunk, or 0 if it can't be decided without more bytes.
-   * @param buffer begins where the last chunk ended. After a result of 0, it begins at the same
-   * place and contains more. `maxBytes` are always enough.
-   * @param final whether the content ends with this buffer
+   * Returns the length of the next chunk, or 0 if more data is needed to decide.
+   * @param buffer the data that follows the previous chunk. After a result of 0, call again with a
+   *   longer buffer that starts at the same position. A buffer of `maxBytes` is always enough.
+   * @param final whether the buffer extends to the end of the file
    */
   cut(buffer: Uint8Array, final: boolean): number
   readonly maxBytes: number

@@ -1,6 +1,7 @@
 /**
- * CIDs, the names of chunks and manifests: CIDv1 with sha2-256. Chunks have the codec `raw` (0x55),
- * so a chunk has the same CID as a raw leaf in IPFS. Manifests have the codec `protobuf` (0x50).
+ * CIDs, the content identifiers of chunks and manifests. All are CIDv1 with a sha2-256 hash. Chunks
+ * use the `raw` codec (0x55), so a chunk has the same CID as a raw leaf in IPFS. Manifests use the
+ * `protobuf` codec (0x50).
  *
  * Spec: https://github.com/multiformats/cid
  */
@@ -15,29 +16,36 @@ export type Digest = Uint8Array
 export type ChunkKind = 'chunk' | 'manifest'
 
 export const DIGEST_BYTES = 32
-/** The multicodec `raw`: the `code` of a chunk's CID. See https://github.com/multiformats/multicodec. */
+/**
+ * The multicodec code `raw`, used in the CIDs of chunks. See
+ * https://github.com/multiformats/multicodec.
+ */
 export const CODEC_RAW = 0x55
-/** The multicodec `protobuf`: the `code` of a manifest's CID, and so of a published file or folder. */
+/**
+ * The multicodec code `protobuf`, used in the CIDs of manifests and therefore of published files
+ * and folders.
+ */
 export const CODEC_MANIFEST = 0x50
 /** The multihash code of sha2-256. */
 export const CODE_SHA256 = 0x12
 /**
- * Length of every binary CID here: version, codec, hash and length (one byte each), then the
- * digest.
+ * Length, in bytes, of every binary CID in this project: one byte each for the version, codec, hash
+ * function and digest length, followed by the digest.
  */
 export const CID_BYTES = 4 + DIGEST_BYTES
 
-// The longest form of a CID (base2) has 289 characters. Longer input is rejected before it is decoded.
+// The longest text form of a CID (base2) has 289 characters. Input above this limit is rejected
+// before decoding.
 const CID_TEXT_MAX = 320
 
 const ACCEPTED = 'a CIDv1 with codec raw (0x55) or protobuf (0x50) and a sha2-256 hash'
 
 /**
- * Parses a CID (https://github.com/multiformats/cid) in any multibase. Accepts the bare CID, `/ipfs/<cid>` and
- * `ipfs://<cid>`.
+ * Parses a CID (https://github.com/multiformats/cid) in any multibase encoding. Accepts a bare CID,
+ * `/ipfs/<cid>` and `ipfs://<cid>`.
  *
- * @throws INVALID_ARGUMENT unless it is a CIDv1 with a sha2-256 hash and the codec of a chunk or a manifest. So the
- * CIDs of IPFS's UnixFS nodes (`Qm…`, `bafybei…`) are refused
+ * @throws INVALID_ARGUMENT unless it is a CIDv1 with a sha2-256 hash and the codec of a chunk or
+ *   manifest. In particular, the CIDs of IPFS UnixFS nodes (`Qm…`, `bafybei…`) are rejected
  */
 export function parseCid(text: string): CID {
   const bare = text.replace(/^(?:\/ipfs\/|ipfs:\/\/)/, '')
@@ -56,7 +64,10 @@ export function parseCid(text: string): CID {
   return checkCid(cid, text)
 }
 
-/** @throws INVALID_ARGUMENT unless the CID has the form that {@link cidOf} creates */
+/**
+ * Validates a CID and returns it unchanged.
+ * @throws INVALID_ARGUMENT unless it has the form that {@link cidOf} creates
+ */
 function checkCid(cid: CID, text?: string): CID {
   const why = faultOf(cid)
   if (why !== undefined) throw badCid(text ?? cid.toString(), why)
@@ -69,7 +80,7 @@ function faultOf({ version, code, multihash, byteLength }: CID): string | undefi
   if (multihash.code !== CODE_SHA256 || multihash.digest.byteLength !== DIGEST_BYTES) {
     return `its hash is 0x${multihash.code.toString(16)}`
   }
-  // Padded varints would give one chunk a second CID.
+  // Padded varints would give the same chunk a second CID.
   return byteLength === CID_BYTES ? undefined : 'its encoding is not canonical'
 }
 
@@ -80,7 +91,10 @@ function badCid(text: string, why: string, cause?: unknown): DpsError {
   })
 }
 
-/** Formats a CIDv1 in the multibase base58btc: `z…`. Commands and the API show CIDs in this form. */
+/**
+ * Formats a CID in the base58btc multibase encoding (`z…`), the form that commands and the API
+ * display.
+ */
 export function formatCid(cid: CID): string {
   return `z${base58(cid.bytes)}`
 }
@@ -90,12 +104,13 @@ const GROUP_DIGITS = 3
 const GROUP = 58 ** GROUP_DIGITS
 
 /**
- * Calculates three digits at a time, because a listing formats thousands of CIDs.
+ * Encodes bytes as base58. It computes three digits at a time for speed, because a listing formats
+ * thousands of CIDs.
  *
- * @param bytes must not begin with 0, which no CID does
+ * @param bytes must not start with a zero byte, which holds for every CID
  */
 function base58(bytes: Uint8Array): string {
-  // The least significant group is the first.
+  // The groups are stored least significant first.
   const groups: number[] = []
   for (let at = 0; at < bytes.length; at++) {
     let carry = bytes[at]!
@@ -117,7 +132,11 @@ function base58(bytes: Uint8Array): string {
   return String.fromCharCode(...codes.reverse())
 }
 
-/** Returns the CID of a chunk or a manifest. @param digest of its bytes @throws INVALID_ARGUMENT unless it has 32 bytes */
+/**
+ * Builds the CID of a chunk or manifest from its digest.
+ * @param digest the SHA-256 of its bytes
+ * @throws INVALID_ARGUMENT unless the digest is 32 bytes long
+ */
 export function cidOf(kind: ChunkKind, digest: Digest): CID {
   if (digest.length !== DIGEST_BYTES) {
     throw new DpsError('INVALID_ARGUMENT', `digest of ${digest.length} bytes: 32 are needed`)
@@ -129,8 +148,9 @@ export function cidOf(kind: ChunkKind, digest: Digest): CID {
 }
 
 /**
- * @internal Creates a CID over its binary form without copying it, because a directory can have
- * thousands of entries. The bytes must be a valid CID, and must not change.
+ * Wraps a binary CID in a `CID` object without copying it, because a directory can have thousands
+ * of entries. The bytes must be a valid CID and must not be modified afterwards.
+ * @internal
  */
 export function cidOver(bytes: Uint8Array<ArrayBuffer>): CID {
   const digest = bytes.subarray(CID_BYTES - DIGEST_BYTES)
@@ -143,7 +163,7 @@ export function cidOver(bytes: Uint8Array<ArrayBuffer>): CID {
  * @throws INVALID_ARGUMENT unless it has the form that {@link cidOf} creates
  */
 export function cidOfBytes(bytes: Uint8Array): CID {
-  // The general decoder takes five times as long.
+  // Fast path: the general decoder takes five times as long.
   if (isOwnForm(bytes)) return cidOver(new Uint8Array(bytes))
   try {
     return checkCid(CID.decode(bytes))
@@ -163,30 +183,37 @@ function isOwnForm(bytes: Uint8Array): boolean {
   )
 }
 
+/** Returns the multicodec code used in the CID of a chunk or manifest. */
 export function codecOf(kind: ChunkKind): number {
   return kind === 'chunk' ? CODEC_RAW : CODEC_MANIFEST
 }
 
-/** @throws INVALID_ARGUMENT if the codec is neither that of a chunk nor that of a manifest */
+/**
+ * Returns whether a CID identifies a chunk or a manifest, based on its codec.
+ * @throws INVALID_ARGUMENT for any other codec
+ */
 export function kindOf(cid: CID): ChunkKind {
   if (cid.code === CODEC_RAW) return 'chunk'
   if (cid.code === CODEC_MANIFEST) return 'manifest'
   throw badCid(cid.toString(), `its codec is 0x${cid.code.toString(16)}`)
 }
 
-/** The hash in a CID, without a copy. For a manifest's CID it is the hash of the manifest, not of the file's bytes. */
+/**
+ * Returns the digest inside a CID without copying it. For a manifest CID, this is the hash of the
+ * manifest, not of the file's contents.
+ */
 export function digestOf(cid: CID): Digest {
   return cid.multihash.digest
 }
 
-/** 64 lower-case hexadecimal digits. */
+/** Formats a digest as 64 lowercase hexadecimal digits. */
 export function digestHex(digest: Digest): string {
   return bufferOver(digest).toString('hex')
 }
 
 /**
- * A string of 32 one-byte characters, used as the key of maps and sets. To print a digest, use
- * {@link digestHex}.
+ * Converts a digest to a 32-character latin1 string for use as a key in maps and sets. To print a
+ * digest, use {@link digestHex}.
  */
 export function digestKey(digest: Digest): string {
   if (digest.length !== DIGEST_BYTES) return bufferOver(digest).toString('latin1')
@@ -196,29 +223,34 @@ export function digestKey(digest: Digest): string {
 }
 
 /**
- * A copy is much cheaper than a view, for which V8 first moves a small array out of its heap. It is made at its first
- * use, because the web app loads this file too, and has no `Buffer`.
+ * Scratch buffer for `digestKey`. Copying a digest into it is much cheaper than creating a view,
+ * for which V8 must first move a small array off its heap. It is allocated lazily, because the web
+ * app also loads this file and has no `Buffer`.
  */
 let keyBytes: Buffer | undefined
 
-/** The reverse of {@link digestKey}. */
+/** Converts a key from {@link digestKey} back into a digest. */
 export function digestOfKey(key: string): Digest {
   return new Uint8Array(Buffer.from(key, 'latin1'))
 }
 
-/** Compares by byte order. The result is negative, zero or positive. */
+/** Compares two digests bytewise, returning a negative number, zero or a positive number. */
 export function compareDigests(a: Digest, b: Digest): number {
   return Buffer.compare(a, b)
 }
 
-/** Hashes in this thread, which takes 0.6 ms per MiB. For many chunks use the `HashPool`. */
+/**
+ * Computes the SHA-256 of `bytes` on the calling thread, which takes 0.6 ms per MiB. Use the
+ * `HashPool` to hash many chunks.
+ */
 export function sha256(bytes: Uint8Array): Digest {
   return new Uint8Array(hash('sha256', bytes, 'buffer'))
 }
 
 /**
- * Checks that the bytes of one chunk or manifest have this sha2-256. Hashes synchronously, in this thread. To check a
- * whole file, this is not enough: the file's CID is the hash of its manifest.
+ * Verifies that the bytes of a single chunk or manifest match the given CID or digest, hashing
+ * synchronously on the calling thread. It can't verify a whole file, because a file's CID is the
+ * hash of its manifest.
  *
  * @throws DATA_LOSS if the bytes don't match the CID or digest
  */

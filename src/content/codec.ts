@@ -1,7 +1,23 @@
 /**
- * Encodes and decodes manifests. Decoding checks every rule that one manifest can be checked for
- * alone, so the rest of the code can rely on them. Rules that involve a child and its parent are
- * checked in `walk.ts`.
+ * Encodes and decodes manifests, the Protocol Buffers messages that describe files, composed files
+ * and directories. The format is specified in docs/internals/formats.md#manifests.
+ *
+ * A CID is a hash of the encoded bytes, so every manifest must have exactly one encoding. Protocol
+ * Buffers doesn't guarantee that, so `checkCanonical` scans the raw bytes before the generated
+ * decoder sees them. For the same reason, the decoder rejects redundant representations, such as a
+ * valid UTF-8 name stored in the field for raw bytes.
+ *
+ * Manifests may come from untrusted peers. The decoder therefore checks every rule that can be
+ * checked on a single manifest: size limits, levels, child counts, sums of lengths, the form of
+ * each CID, and the validity and order of names. The rest of the code relies on these rules without
+ * checking them again. Rules that relate a child to its parent are checked during traversal, in
+ * `file-map.ts` and `walk.ts`.
+ *
+ * The decoder works on a private copy of its input, because the input may be shared memory that
+ * another thread can modify after validation. Decoded digests are views of that copy.
+ *
+ * The encoder doesn't validate its input; that is the builders' job. It writes the children of file
+ * nodes by hand, because the generated encoder is ten times slower for them.
  */
 import { isUtf8 } from 'node:buffer'
 import { DpsError, wireBytes } from '../base/index.js'
@@ -53,26 +69,28 @@ import {
   writeVarint,
 } from './sizes.js'
 
-// Each node has up to 16,384 children. So three levels above the leaves are enough for
-// MAX_CONTENT_BYTES in the smallest chunks, and for more directory entries than any disk has
-// inodes.
+// Maximum level of a file or directory manifest. With up to 16,384 children per node, three levels
+// above the leaves are enough for MAX_CONTENT_BYTES in the smallest chunks, and for more directory
+// entries than any disk has inodes.
 const LEVEL_MAX = 3
 
-// The number of entries must fit in a double.
+// Maximum number of entries in a directory. The count must be exactly representable as a double.
 const ENTRIES_MAX = 2 ** 48
 
-/** Number of alternatives in a manifest: files, directories, composed files. */
+/** Number of manifest kinds in the top-level oneof: file, directory and composed file. */
 const KINDS = 3
 
 /**
- * Decodes a manifest. The format is Protocol Buffers in a canonical form: see docs/internals/formats.md#manifests.
+ * Decodes and validates a manifest. The format is Protocol Buffers in a canonical form; see
+ * docs/internals/formats.md#manifests.
  *
- * @returns a manifest. Its digests are views on a copy, so `bytes` may be reused
- * @throws INVALID_ARGUMENT unless the bytes are exactly those that {@link encodeManifest} writes
+ * @returns the manifest. Its digests are views of a private copy, so the caller may reuse `bytes`
+ * @throws INVALID_ARGUMENT unless the bytes are exactly what {@link encodeManifest} would write
  */
 export function decodeManifest(bytes: Uint8Array): Manifest {
   if (bytes.length > MANIFEST_BYTES_MAX) throw bad(`${bytes.length} bytes are too many`)
-  // A copy, because another thread may write a shared buffer after it was checked.
+  // Copy the bytes, because another thread could modify a shared buffer after it has been
+  // validated.
   const own = new Uint8Array(bytes)
   if (own.length > 0 && own[0]! >> 3 > KINDS) throw bad('it needs a newer version of dps-node')
   let wire: WireManifest
@@ -89,6 +107,7 @@ export function decodeManifest(bytes: Uint8Array): Manifest {
   throw bad('it is empty')
 }
 
+/** Encodes a manifest in its canonical form, without validating it. */
 export function encodeManifest(manifest: Manifest): Uint8Array {
   switch (manifest.type) {
     case 'file-leaf':
@@ -114,7 +133,7 @@ function encodeComposed(node: ComposedNode): Uint8Array {
   return encodeNode(node, Uint8Array.from(level), { kind: 3, cids: 2, sizes: 3, counts: 4 })
 }
 
-/** Numbers of the fields in `manifest.proto`. */
+/** Field numbers from `manifest.proto`. */
 interface FieldNumbers {
   kind: number
   cids: number
@@ -166,7 +185,7 @@ function composedFromWire({ level, cids, sizesBytes, chunkCounts }: WireComposed
   return node
 }
 
-/** Encodes all fields except the children. */
+/** Converts all fields of a file node except its children to the wire type. */
 function headToWire(node: FileLeaf | FileIndex): WireFile {
   const { root } = node
   return {
@@ -281,7 +300,10 @@ function childToWire(child: DirectoryChild): WireDirectory.Child {
   }
 }
 
-/** A name has two fields, one for text and one for bytes. Only one of them is used. */
+/**
+ * Converts a name to its two wire fields. A valid UTF-8 name uses the text field, and any other
+ * name uses the bytes field.
+ */
 function nameToWire(name: string): [text: string, bytes?: Uint8Array<ArrayBuffer>] {
   return isText(name) ? [name] : ['', wireBytes(bytesOfName(name))]
 }
@@ -329,7 +351,7 @@ function entryFromWire(wire: WireDirectory.Entry): DirectoryEntry {
   }
   if (symlinkTarget !== '') throw bad(`${quoted(name)} is not a symlink but has a target`)
   if (cid === undefined) throw bad(`${quoted(name)} has no CID`)
-  // The CID of a file may be that of a raw chunk. All other CIDs here are manifests.
+  // A file's CID may refer directly to a raw chunk. All other CIDs here must refer to manifests.
   const isFile = wire.kind === WireDirectory.Kind.FILE
   const kind = isFile && cid[1] === codecOf('chunk') ? 'chunk' : 'manifest'
   digestFromWire(kind, cid, () => quoted(name))
@@ -365,8 +387,8 @@ function indexFromWire(wire: WireDirectory): DirectoryNode {
 }
 
 /**
- * Checks an entry by the same rules as {@link decodeManifest}, before it is encoded.
- * @throws INVALID_ARGUMENT
+ * Validates a directory entry before it is encoded, using the same rules as {@link decodeManifest}.
+ * @throws INVALID_ARGUMENT if the entry is invalid
  */
 export function checkEntry(entry: DirectoryEntry): void {
   checkName(entry.name)
@@ -388,7 +410,10 @@ function checkEntrySize(entry: DirectoryEntry & { kind: 'file' | 'directory' }):
   }
 }
 
-/** @throws INVALID_ARGUMENT unless `name` comes after `before` in byte order. */
+/**
+ * Checks that `name` comes after the previous name, `before`, in byte order.
+ * @throws INVALID_ARGUMENT if it is a duplicate or out of order
+ */
 export function checkOrder(before: string | undefined, name: string): void {
   if (before === undefined) return
   const order = compareNames(before, name)
@@ -398,8 +423,8 @@ export function checkOrder(before: string | undefined, name: string): void {
 
 // ---------------------------------------------------------------- both
 
-// Complete CIDs need 6 bytes more for each chunk than digests. But every program that reads
-// protobuf can then find what a manifest refers to.
+// Manifests store full CIDs. They take 6 more bytes per chunk than bare digests, but let any
+// program that reads protobuf find what a manifest refers to.
 function cidToWire(kind: ChunkKind, digest: Digest): Uint8Array<ArrayBuffer> {
   const bytes = new Uint8Array(CID_BYTES)
   writeCid(bytes, 0, codecOf(kind), digest)
@@ -433,7 +458,7 @@ function addSize(sum: number, sizeBytes: number): number {
   return total
 }
 
-// Exit code 1 instead of 2, because the content is wrong and not the use of a command.
+// Use exit code 1 rather than 2, because the data is invalid, not the command line.
 function bad(why: string, cause?: unknown): DpsError {
   return new DpsError('INVALID_ARGUMENT', `manifest: ${why}`, { cause, exitCode: 1 })
 }

@@ -1,7 +1,8 @@
 /**
- * Composes a file from parts of other files and from new bytes. Existing chunks are shared and not
- * read, except where two parts meet inside a chunk. New chunks end at the borders of the default
- * chunking, so that equal bytes have equal chunks. Only a large chunk that is changed inside becomes several.
+ * Composes a file from ranges of other files and from new bytes. Existing chunks are shared without
+ * being read, except where two parts meet inside a chunk. New chunks end on the boundaries of the
+ * default chunking, so that identical data produces identical chunks. The only exception is a large
+ * chunk that is partially modified, which is split into several.
  */
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, DpsError } from '../base/index.js'
@@ -12,23 +13,38 @@ import { ComposedTreeBuilder, openFile, openSubtree, type Subtree } from './comp
 import type { LoadManifest } from './manifest.js'
 import { openRoot } from './walk.js'
 
-/** Neighbouring chunks that are both shorter than this are joined wherever they meet. */
+/**
+ * Size threshold, in bytes, for merging chunks: two adjacent chunks that are both shorter than this
+ * are merged, even in the middle of a part.
+ */
 const SHORT_BYTES = 32 * 1024
 /**
- * A chunk that is changed inside is divided into chunks of at least this size. They fill a stripe of an erasure code,
- * and the next change there replaces only one of them.
+ * Minimum size, in bytes, of the pieces that a partially modified chunk is split into. The pieces
+ * fill an erasure-coding stripe, and the next change in that area replaces only one of them.
  */
 const DIVIDED_BYTES = chunkSizeAt(AUTO_CHUNKING, 0)
 
-/** A range of an existing file, new bytes, or a run of zeros. All numbers are bytes. */
+/**
+ * One part of a composed file: a range of an existing file, new data, or a run of zeros. All
+ * numbers are in bytes.
+ */
 export type FilePart =
   | {
       cid: CID
-      /** @default 0 */
+      /**
+       * Start of the range within the source file.
+       * @default 0
+       */
       offset?: number
-      /** @default to the end */
+      /**
+       * Length of the range.
+       * @default to the end
+       */
       length?: number
-      /** Loads the blocks of this file. @default like the store */
+      /**
+       * Loads the blocks of the source file.
+       * @default the store's `load`
+       */
       load?: LoadManifest
     }
   | { bytes: Uint8Array }
@@ -36,12 +52,15 @@ export type FilePart =
 
 /** The storage that {@link composeFile} reads from and writes to. */
 export interface ComposeStore {
-  /** Loads manifests, and the chunks that are cut. */
+  /** Loads manifests, as well as any chunks that have to be split or merged. */
   load: LoadManifest
-  /** Hashes a new chunk, and stores it. May resolve before it is stored if there is {@link settled}. */
+  /**
+   * Hashes and stores a new chunk, and returns its digest. If the store implements {@link settled},
+   * this may resolve before the chunk has been stored.
+   */
   addChunk(bytes: Uint8Array): Promise<Digest>
   emit: EmitManifest
-  /** Resolves when all new chunks are stored. */
+  /** Resolves once all new chunks have been stored. */
   settled?(): Promise<void>
 }
 
@@ -53,16 +72,18 @@ export interface Composed {
 
 export interface ComposeOptions extends AbortOptions {
   /**
-   * Where the content will be in a larger file. Its chunks then end at the borders of that file.
+   * Offset at which the result will be placed within a larger file. New chunks are aligned to the
+   * chunk boundaries of that file.
    * @default 0
    */
   startsAt?: number
 }
 
 /**
- * Emits the manifests of a file that consists of these parts. The work grows with the new bytes and
- * the number of parts, and with the logarithm of the sizes. A whole file alone stays that file.
- * @throws INVALID_ARGUMENT for a folder, and for a range beyond the end of its file
+ * Builds a file by concatenating `parts`, and emits its manifests. The cost is proportional to the
+ * amount of new data and the number of parts, and logarithmic in the sizes of the source files. If
+ * the only part is a whole file, that file is returned unchanged.
+ * @throws INVALID_ARGUMENT if a source is a folder, or a range extends past the end of its file
  */
 export async function composeFile(
   parts: readonly FilePart[] | AsyncIterable<FilePart>,
@@ -101,17 +122,26 @@ class Composer {
   readonly #store: ComposeStore
   readonly #startsAt: number
   readonly #tree: ComposedTreeBuilder
-  /** The last chunk, which is not in the tree yet because it may be joined with the next part. */
+  /**
+   * The most recent chunk. It is held back from the tree because it may be merged with the next
+   * part.
+   */
   #last: (Subtree & { load: LoadManifest }) | undefined
   /** Loads the blocks of the current part. */
   #load: LoadManifest
-  /** Bytes after the tree that are not in a chunk yet. While there are any, there is no `#last`. */
+  /**
+   * Trailing bytes that have not been cut into a chunk yet. `#last` is undefined whenever there are
+   * any.
+   */
   #loose: Uint8Array[] = []
   #looseBytes = 0
   #isPartStart = true
-  /** Whether the loose bytes include a piece of an existing chunk. */
+  /** Whether the loose bytes include part of an existing chunk. */
   #isChanged = false
-  /** The chunk that was loaded last. Bytes that are written into a chunk need both of its ends. */
+  /**
+   * Cache of the most recently loaded chunk. A write into the middle of a chunk needs it twice,
+   * once for each end.
+   */
   #loaded: { cid: CID; bytes: Uint8Array } | undefined
 
   constructor(store: ComposeStore, startsAt: number) {
@@ -141,7 +171,7 @@ class Composer {
     while (this.#looseBytes >= this.#toBorder) await this.#cut(this.#toBorder)
   }
 
-  /** Long runs of zeros consist of the same few chunks and manifests. */
+  /** Appends `length` zero bytes. Long runs reuse the same few chunks and manifests. */
   async addZeros(length: number): Promise<void> {
     this.#checkSize(length)
     const end = this.#startsAt + this.#sizeBytes
@@ -177,7 +207,11 @@ class Composer {
     await this.#addSubtrees(subtrees, 0, offset, end)
   }
 
-  /** @param start offset of the first subtree in its file */
+  /**
+   * Appends the byte range from `from` to `to` of a source file, sharing whole subtrees where
+   * possible.
+   * @param start the offset of the first subtree within the source file
+   */
   async #addSubtrees(
     subtrees: readonly Subtree[],
     start: number,
@@ -212,24 +246,32 @@ class Composer {
     return this.#tree.finish()
   }
 
-  /** Whether a subtree can follow as it is, because its first chunk is not joined with the last. */
+  /**
+   * Checks whether a subtree can be appended unchanged, which is the case if its first chunk won't
+   * be merged with the preceding one.
+   */
   #canShare({ level, sizeBytes }: Subtree): boolean {
     if (this.#room <= 0) return true
     return level < 0 ? sizeBytes > this.#room || !this.#joins(sizeBytes) : !this.#isPartStart
   }
 
-  /** Whether the next bytes belong into one chunk with those before, if they have room there. */
+  /**
+   * Checks whether the next `sizeBytes` bytes should be merged into the preceding chunk, provided
+   * that they fit.
+   */
   #joins(sizeBytes: number): boolean {
     const beforeBytes = this.#last?.sizeBytes ?? this.#looseBytes
     return this.#isPartStart || (beforeBytes < SHORT_BYTES && sizeBytes < SHORT_BYTES)
   }
 
-  /** Number of bytes that the last chunk can still take up to its border. */
+  /**
+   * Number of bytes that can still be added to the pending chunk before it reaches its boundary.
+   */
   get #room(): number {
     return this.#waitingBytes === 0 ? 0 : this.#toBorder - this.#waitingBytes
   }
 
-  /** Puts everything into the tree. */
+  /** Adds the pending chunk or the loose bytes to the tree. */
   #flush(): Promise<void> | void {
     const last = this.#last
     this.#last = undefined
@@ -237,7 +279,7 @@ class Composer {
     if (this.#looseBytes > 0) return this.#cut(this.#looseBytes)
   }
 
-  /** Puts the first loose bytes into the tree. */
+  /** Stores the first `sizeBytes` loose bytes as one or more chunks and adds them to the tree. */
   async #cut(sizeBytes: number): Promise<void> {
     const [first] = this.#loose
     const all = first!.length >= sizeBytes ? first! : Buffer.concat(this.#loose)
@@ -260,13 +302,13 @@ class Composer {
     this.#looseBytes += bytes.length
   }
 
-  /** Distance from the end of the tree to the next border of the default chunking. */
+  /** Number of bytes from the end of the tree to the next boundary of the default chunking. */
   get #toBorder(): number {
     const end = this.#startsAt + this.#tree.sizeBytes
     return borderAfter(AUTO_CHUNKING, end) - end
   }
 
-  /** Bytes that are not in the tree yet. */
+  /** Number of bytes that have not been added to the tree yet. */
   get #waitingBytes(): number {
     return (this.#last?.sizeBytes ?? 0) + this.#looseBytes
   }

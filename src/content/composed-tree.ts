@@ -1,9 +1,10 @@
 /**
- * Builds the tree of a composed file from chunks and from whole subtrees of other files.
+ * Builds the manifest tree of a composed file from chunks and from whole subtrees of other files.
  *
- * A subtree is shared where it fits, and replaced by its children where it doesn't: at the edges of
- * a change, and where it is small. So a change creates a few nodes for each level, whatever the
- * size of the file, and nodes stay at least a quarter full, except the last of each level and those of `addLeaf`.
+ * A subtree is shared where it fits. Where it doesn't, at the edges of a change or when it is
+ * small, it is replaced by its children. A change therefore creates only a few nodes per level,
+ * regardless of the file's size. Nodes stay at least a quarter full, except for the last node of
+ * each level and those added with `addLeaf`.
  */
 import type { CID } from 'multiformats/cid'
 import { type EmitManifest, FileTreeBuilder } from './builders.js'
@@ -21,20 +22,20 @@ import { checkComposed, chunksBelow } from './shape.js'
 
 const CHILDREN_MIN = COMPOSED_CHILDREN_MAX / 4
 
-/** A chunk, or everything below one manifest of a file. */
+/** A part of a file's tree: either a single chunk, or a manifest with everything below it. */
 export interface Subtree {
   digest: Digest
-  /** Level of the manifest; -1 for a chunk. */
+  /** Level of the manifest, or -1 for a chunk. */
   level: number
   sizeBytes: number
   chunks: number
-  /** Where it begins in the file from which it was taken. */
+  /** Byte offset of the subtree within the file that it was taken from. */
   offset?: number
-  /** True for nodes that this builder created. They can be the root of a file. */
+  /** True for nodes created by this builder, which are eligible to become the file's root. */
   isNew?: true
 }
 
-/** The direct children of a manifest that begins at `start` in its file. */
+/** Returns the direct children of a manifest that starts at offset `start` in its file. */
 function subtreesOf(node: FileNode, start = 0): Subtree[] {
   let end = start
   return node.digests.map((digest, i) => {
@@ -45,24 +46,33 @@ function subtreesOf(node: FileNode, start = 0): Subtree[] {
   })
 }
 
-/** The direct children of a file's root. A file without a manifest is one chunk. */
+/**
+ * Loads a file's root and returns its direct children. A file without a manifest is returned as a
+ * single chunk.
+ */
 export async function openFile(cid: CID, load: LoadManifest): Promise<Subtree[]> {
   const bytes = await load(cid)
   if (kindOf(cid) === 'manifest') return subtreesOf(fileRoot(decodeManifest(bytes), cid))
   return [{ digest: digestOf(cid), level: -1, sizeBytes: bytes.length, chunks: 1 }]
 }
 
+/**
+ * Loads the manifest of a subtree and returns its direct children.
+ * @throws INVALID_ARGUMENT if the manifest is malformed or doesn't match `subtree`
+ */
 export async function openSubtree(subtree: Subtree, load: LoadManifest): Promise<Subtree[]> {
   const { digest, offset } = subtree
   const bytes = await load(cidOf('manifest', digest), { offset })
   return subtreesOf(fileChild(decodeManifest(bytes), subtree, undefined), offset)
 }
 
-/** Builds the manifests of a composed file from chunks and subtrees, in the order of the file. */
+/**
+ * Builds the manifests of a composed file from chunks and subtrees that are added in file order.
+ */
 export class ComposedTreeBuilder {
   readonly #load: LoadManifest
   readonly #emit: EmitManifest
-  /** For each level the children that have no node yet. */
+  /** For each level, the children that have not been grouped into a node yet. */
   readonly #levels: Subtree[][] = [[]]
   #sizeBytes = 0
   #chunks = 0
@@ -72,12 +82,12 @@ export class ComposedTreeBuilder {
     this.#emit = emit
   }
 
-  /** Size of everything that was added. */
+  /** Total size, in bytes, of everything added so far. */
   get sizeBytes(): number {
     return this.#sizeBytes
   }
 
-  /** Adds the next part of the content. If it returns a promise, await it before the next call. */
+  /** Appends a chunk or subtree. If this returns a promise, await it before the next call. */
   add(part: Subtree): Promise<void> | void {
     this.#sizeBytes += part.sizeBytes
     this.#chunks += part.chunks
@@ -85,8 +95,8 @@ export class ComposedTreeBuilder {
   }
 
   /**
-   * Like `add`, for a manifest that lists chunks. It is shared however small it is, so it is never loaded. If this
-   * returns a promise, await it before the next call.
+   * Appends a leaf manifest. Unlike `add`, this shares the manifest no matter how small it is, so
+   * it never has to be loaded. If this returns a promise, await it before the next call.
    */
   addLeaf(leaf: Subtree & { level: 0 }): Promise<void> | void {
     this.#sizeBytes += leaf.sizeBytes
@@ -99,7 +109,7 @@ export class ComposedTreeBuilder {
     leaves.push(leaf)
   }
 
-  /** Adds the same part many times. The work grows with the logarithm of `times`. */
+  /** Appends the same part `times` times. The cost is logarithmic in `times`. */
   async addRepeated(part: Subtree, times: number): Promise<void> {
     let left = times
     if (left >= 2 * COMPOSED_CHILDREN_MAX) {
@@ -122,7 +132,10 @@ export class ComposedTreeBuilder {
     for (const child of await openSubtree(part, this.#load)) await this.#add(child)
   }
 
-  /** Whether a subtree can be shared. Puts the children before it into nodes, if they are enough. */
+  /**
+   * Checks whether a subtree can be shared unchanged. As a side effect, groups the pending children
+   * that precede it into nodes, if there are enough of them.
+   */
   async #fits({ level, chunks }: Subtree): Promise<boolean> {
     if (chunks < CHILDREN_MIN ** (level + 1)) return false
     for (let below = 0; below <= level && below < this.#levels.length; below++) {
@@ -142,7 +155,7 @@ export class ComposedTreeBuilder {
     await this.#push(await this.#node(children.splice(0, COMPOSED_CHILDREN_MAX)))
   }
 
-  /** Puts all children of a level into one node, or into two of the same length. */
+  /** Groups all pending children of a level into one node, or into two evenly filled nodes. */
   async #close(level: number): Promise<void> {
     const children = this.#levels[level]!.splice(0)
     const nodes = Math.ceil(children.length / COMPOSED_CHILDREN_MAX)
@@ -162,7 +175,7 @@ export class ComposedTreeBuilder {
       sizeBytes: children.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
       chunks: children.reduce((sum, { chunks }) => sum + chunks, 0),
     }
-    // Decoders must accept every manifest that is emitted.
+    // Never emit a manifest that a decoder would reject.
     checkComposed(node)
     const bytes = encodeManifest(node)
     const digest = sha256(bytes)
@@ -172,8 +185,8 @@ export class ComposedTreeBuilder {
   }
 
   /**
-   * Emits the remaining manifests, the root last. Content of at most one short chunk gets the
-   * ordinary manifest, because its hash is known.
+   * Emits the remaining manifests, ending with the root. A file that is empty or consists of one
+   * short chunk gets an ordinary file manifest, because its whole-file hash is known.
    */
   async finish(): Promise<{ cid: CID; sizeBytes: number; chunks: number }> {
     const sizeBytes = this.#sizeBytes

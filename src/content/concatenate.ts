@@ -1,4 +1,7 @@
-/** Joins whole files to one. Their manifests become its leaves, so only tiny ones are read. */
+/**
+ * Concatenates whole files. Their manifests become the leaves of the result, so only tiny files
+ * have to be read.
+ */
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, DpsError } from '../base/index.js'
 import { FileTreeBuilder } from './builders.js'
@@ -15,25 +18,36 @@ import { ComposedTreeBuilder, openFile } from './composed-tree.js'
 import { fileChunks } from './file-map.js'
 import { type LoadManifest, MANIFEST_CHILDREN_MAX } from './manifest.js'
 
-/** Neighbours that are both shorter than this become one chunk. Decoders refuse a manifest with many tiny ones. */
+/**
+ * Size, in bytes, below which adjacent files are merged into one chunk. Decoders reject a manifest
+ * with many tiny chunks.
+ */
 const TINY_BYTES = MIN_CHUNK_BYTES / 8
 
 interface ConcatenateOptions extends AbortOptions {
   sha256?: Digest | undefined
-  /** Loads the chunks of one of the files. @default like the store */
+  /**
+   * Returns the function that loads the chunks of the given input file.
+   * @default the store's `load`
+   */
   loaderOf?(file: CID): LoadManifest
 }
 
 export interface WholeFile {
   cid: CID
   sizeBytes: number
-  /** @default the default chunking */
+  /**
+   * The chunking that the file was created with.
+   * @default the default chunking
+   */
   chunking?: FixedChunking
-  /** True if its chunks may have any sizes. */
+  /** True for a composed file, whose chunks may have arbitrary sizes. */
   isComposed?: boolean
 }
 
-/** Whether {@link concatenate} shares the root of a file without loading it. */
+/**
+ * Checks whether {@link concatenate} can use a file's root manifest as a leaf without loading it.
+ */
 export function isLeaf({
   cid,
   sizeBytes,
@@ -48,14 +62,17 @@ export function isLeaf({
 }
 
 /**
- * Emits the manifests of a file that consists of these files. Other than with `composeFile`, its chunks
- * can differ from those of a file with the same bytes. A file alone stays that file.
+ * Builds a file by concatenating `files`, and emits its manifests. Unlike with `composeFile`, the
+ * resulting chunks may differ from those of an ordinary file with the same bytes. A single file is
+ * returned unchanged.
  *
- * @param files if there are several, each must be an ordinary file with its `chunking`, or `isComposed`. This isn't checked: the
- * number of its chunks is calculated from its size
- * @param options.sha256 of all bytes. With it, the result is the ordinary file with these bytes. The files must then have
- * that file's chunks, at most {@link MANIFEST_CHILDREN_MAX} each
- * @throws INVALID_ARGUMENT if the file would be too large
+ * @param files if there is more than one, each must either be an ordinary file with the stated
+ *   `chunking` or have `isComposed` set. This isn't verified: a file's chunk count is derived from
+ *   its size
+ * @param options.sha256 the hash of the concatenated data. If it is given, the result is an
+ *   ordinary file. The inputs must then consist of exactly that file's chunks, with at most
+ *   {@link MANIFEST_CHILDREN_MAX} chunks each
+ * @throws INVALID_ARGUMENT if the result would be too large
  */
 export async function concatenate(
   files: readonly WholeFile[],

@@ -1,4 +1,4 @@
-/** Creates the cutter for a chunking. */
+/** Creates the cutter that implements a chunking, and splits streams into chunks with it. */
 import {
   borderAfter,
   type Chunking,
@@ -12,7 +12,7 @@ import { FastCdc } from './fastcdc.js'
 const STEP_BYTES = 256 * 1024
 
 /**
- * Returns a new cutter for one content, or for its rest from `offset`.
+ * Creates a cutter for one file, or for the remainder of a file starting at `offset`.
  *
  * @throws INVALID_ARGUMENT if the parameters are not allowed in a manifest
  */
@@ -20,7 +20,10 @@ export function cutterFor(chunking: Chunking, offset = 0): Cutter {
   return chunking.kind === 'fixed' ? new FixedCutter(chunking, offset) : new FastCdc(chunking)
 }
 
-/** Yields the chunks of the content that arrives in these pieces. They may be views on the pieces. */
+/**
+ * Splits a stream of arbitrarily sized pieces into chunks. The yielded chunks may be views of the
+ * pieces.
+ */
 export async function* cutPieces(
   pieces: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
   chunking: Chunking,
@@ -34,7 +37,7 @@ export async function* cutPieces(
     }
   }
   for await (const piece of pieces) {
-    // Only the chunk that has begun in an earlier piece is copied.
+    // Only a chunk that started in an earlier piece has to be copied.
     let at = 0
     while (rest.length > at && at < piece.length) {
       const more = piece.subarray(at, at + Math.max(STEP_BYTES, at))

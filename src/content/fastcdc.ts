@@ -1,28 +1,30 @@
 /**
- * FastCDC: the chunk boundaries depend on the content, so an insertion changes only a few of them.
+ * FastCDC content-defined chunking. Chunk boundaries depend on the data, so an insertion changes
+ * only a few chunks.
  *
- * Xia et al., "FastCDC: a Fast and Efficient Content-Defined Chunking Approach for Data
- * Deduplication", USENIX ATC 2016, with normalised chunking; and "The Design of Fast
- * Content-Defined Chunking for Data Deduplication Based Storage Systems", IEEE TPDS 2020, which
- * processes two bytes per step (same boundaries, fewer operations).
+ * The algorithm follows Xia et al., "FastCDC: a Fast and Efficient Content-Defined Chunking
+ * Approach for Data Deduplication", USENIX ATC 2016, with normalized chunking, and "The Design of
+ * Fast Content-Defined Chunking for Data Deduplication Based Storage Systems", IEEE TPDS 2020,
+ * which processes two bytes per step to find the same boundaries with fewer operations.
  *
- * Two details must never change, because they decide every boundary, and so every file_id:
+ * Two details must never change, because they determine every boundary and therefore every file_id:
  *
  * - The gear table, which the paper fills with random numbers. Here, entry `i` is the first four
- *   bytes, as a big-endian number, of the sha2-256 of the ASCII text `dps fastcdc gear <i>`
- *   (decimal).
- * - The hash is the low 32 bits of the paper's 64, which JavaScript can add quickly. A mask of n
- *   bits takes the n bits below the highest one. The high bits depend on the most bytes, but the
- *   highest one would be lost when two bytes are processed at once.
+ *   bytes, read as a big-endian number, of the sha2-256 of the ASCII text `dps fastcdc gear <i>`
+ *   (with `i` in decimal).
+ * - The rolling hash is the low 32 bits of the paper's 64, because JavaScript adds 32-bit integers
+ *   quickly. An n-bit mask selects the n bits just below the top bit. The high bits depend on the
+ *   most input bytes, but the top bit itself would be lost when two bytes are processed at once.
  */
 import { createHash } from 'node:crypto'
 import { type Cutter, checkChunking, type FastCdcChunking } from './chunking.js'
 
-// Constants, because V8 then compiles their addresses and lengths into the loop.
+// The tables are module constants so that V8 inlines their addresses and lengths into the hot loop.
 const GEAR = new Int32Array(256)
 const GEAR_SHIFTED = new Int32Array(256)
 
-// At first use, because 256 hashes would delay the start of every short command.
+// The tables are filled on first use, because computing 256 hashes would slow down the start of
+// every short command.
 function fillGearTables(): void {
   if (GEAR[0] !== 0) return
   for (let i = 0; i < 256; i++) {
@@ -31,31 +33,41 @@ function fillGearTables(): void {
   }
 }
 
-/** A mask of the `bits` bits below the highest of 32. */
+/** Returns a 32-bit mask of `bits` consecutive ones, directly below the top bit. */
 function maskOf(bits: number): number {
   return (2 ** bits - 1) << (31 - bits)
 }
 
-/** Content-defined chunking with FastCDC (Xia et al., USENIX ATC 2016). One instance cuts one content. */
+/**
+ * Content-defined chunking with FastCDC (Xia et al., USENIX ATC 2016). Each instance processes a
+ * single file.
+ */
 export class FastCdc implements Cutter {
   readonly maxBytes: number
   readonly #minBytes: number
   readonly #avgBytes: number
   /**
-   * Used before the average size. It has more bits, so boundaries are rarer than 1 in `avgBytes`.
+   * The mask used until a chunk reaches the average size. It has more bits set, so a boundary is
+   * less likely than 1 in `avgBytes`.
    */
   readonly #maskBefore: number
-  /** Used after the average size. It has fewer bits, so that most chunks end near the average. */
+  /**
+   * The mask used once a chunk exceeds the average size. It has fewer bits set, so that most chunks
+   * end close to the average.
+   */
   readonly #maskAfter: number
 
   /**
-   * Position in the current chunk up to which it was searched. A longer buffer is searched from
-   * here on.
+   * Offset up to which the current chunk has been scanned. When `cut` is called with a longer
+   * buffer, the scan resumes here.
    */
   #at: number
   #hash = 0
 
-  /** @throws INVALID_ARGUMENT if the parameters are not allowed in a manifest */
+  /**
+   * Creates a cutter positioned at the start of a chunk.
+   * @throws INVALID_ARGUMENT if the parameters are not allowed in a manifest
+   */
   constructor(chunking: FastCdcChunking) {
     checkChunking(chunking)
     const { minBytes, avgBytes, maxBytes, normalization } = chunking
@@ -87,12 +99,13 @@ export class FastCdc implements Cutter {
 
   /** Returns the first boundary before `end`, or 0 if there is none. */
   #search(buffer: Uint8Array, end: number, givenMask: number): number {
-    // Each `| 0` spares the loop a conversion or a check for overflow.
+    // Each `| 0` saves the loop a conversion or an overflow check.
     const mask = givenMask | 0
     const maskShifted = mask << 1
     let hash = this.#hash | 0
     let at = this.#at | 0
-    // Once a process has detached any buffer, V8 checks for that at each read. So one read takes four bytes.
+    // Once a process has detached any buffer, V8 checks for detachment on every read, so read four
+    // bytes at a time.
     const view = new DataView(buffer.buffer, buffer.byteOffset, buffer.length)
     for (const lastWord = (end - 3) | 0; at < lastWord; at = (at + 4) | 0) {
       const word = view.getInt32(at, true)

@@ -1,7 +1,7 @@
 /**
- * Finds the chunks of a file by their offset, through its tree of manifests. Each manifest is
- * checked against its parent: level, counts, lengths. If they disagree, the content is rejected
- * with INVALID_ARGUMENT, even if each manifest is valid by itself.
+ * Looks up the chunks of a file by offset in its manifest tree. Each manifest's level, counts and
+ * lengths are checked against its parent. On a mismatch, the file is rejected with
+ * INVALID_ARGUMENT, even if every manifest is valid on its own.
  */
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, DpsError } from '../base/index.js'
@@ -12,7 +12,9 @@ import { checkLengths, chunksBelow, chunksPerChild, type FilePosition } from './
 import { mismatch, notRoot } from './walk.js'
 
 export interface FileChunk {
-  /** A view on a larger buffer. Copy it to keep it for longer. */
+  /**
+   * The chunk's digest. It is a view of a larger buffer, so copy it before keeping it long-term.
+   */
   digest: Digest
   sizeBytes: number
   /** Offset of the chunk's first byte in the file. */
@@ -20,20 +22,23 @@ export interface FileChunk {
 }
 
 /**
- * One manifest of a file, at its place in the file. It takes 48 bytes for each child, where a
- * decoded manifest takes about 200.
+ * A compact in-memory form of one file manifest, together with its position in the file. It uses 48
+ * bytes per child, compared with about 200 for a decoded manifest.
  */
 export class MapNode {
-  /** 0 if its children are chunks. */
+  /** Level of the node in the tree. At level 0, its children are chunks. */
   readonly level: number
-  /** Offset of the first byte in the file. */
+  /** File offset of the first byte that the node covers. */
   readonly start: number
-  /** Offset after its last byte. */
+  /** File offset just past the last byte that the node covers. */
   readonly end: number
-  /** The position that the node's children must match; undefined if they may have any length. */
+  /**
+   * The node's position in an ordinary file, which constrains the lengths of its children.
+   * Undefined if they may have any length.
+   */
   readonly position: FilePosition | undefined
   readonly #digests: Uint8Array
-  /** Offset in the file at which each child ends. */
+  /** The end offset of each child within the file. */
   readonly #ends: Float64Array
   readonly #chunks: Float64Array
 
@@ -55,16 +60,19 @@ export class MapNode {
     this.end = end
   }
 
-  /** Memory that the node takes. */
+  /** Approximate memory used by the node, in bytes. */
   get sizeBytes(): number {
     return this.#digests.length + this.#ends.length * 16
   }
 
+  /** Number of direct children of the node. */
   get children(): number {
     return this.#ends.length
   }
 
-  /** Index of the child with this offset, which must be between `start` and `end`. */
+  /**
+   * Returns the index of the child that contains `offset`, which must be between `start` and `end`.
+   */
   indexAt(offset: number): number {
     let low = 0
     let high = this.#ends.length - 1
@@ -76,29 +84,46 @@ export class MapNode {
     return low
   }
 
-  /** A chunk on level 0. On higher levels it is a manifest, with the size and offset of the content below it. */
+  /**
+   * Returns the child at `index`. At level 0 it is a chunk. At higher levels it is a manifest, and
+   * the size and offset describe the data below it.
+   */
   child(index: number): FileChunk {
     const offset = index === 0 ? this.start : this.#ends[index - 1]!
     const digest = this.#digests.subarray(index * DIGEST_BYTES, (index + 1) * DIGEST_BYTES)
     return { digest, sizeBytes: this.#ends[index]! - offset, offset }
   }
 
+  /**
+   * Returns the number of chunks below the child at `index`, or 1 if the child is itself a chunk.
+   */
   chunksBelow(index: number): number {
     return this.#chunks[index]!
   }
 }
 
-/** Keeps nodes that were used. A node that it has dropped is loaded again. */
+/**
+ * A cache of loaded nodes. It may evict a node at any time, in which case the node is loaded again.
+ */
 export interface MapNodes {
-  /** @param level that of the node, or `ROOT_LEVEL` for the root */
+  /**
+   * Returns the cached node that starts at file offset `start`, if any.
+   * @param level the node's level, or `ROOT_LEVEL` for the root
+   */
   get(level: number, start: number): MapNode | undefined
   set(level: number, start: number, node: MapNode): void
 }
 
-/** The level under which the root is kept, because its own level is not known before it is loaded. */
+/**
+ * The pseudo-level under which the root is cached, because its real level is unknown until it has
+ * been loaded.
+ */
 const ROOT_LEVEL = -1
 
-/** Keeps the nodes between the root and the last chunk: one for each level. */
+/**
+ * A cache that keeps only the most recently loaded node of each level, that is, the path from the
+ * root to the last chunk accessed.
+ */
 class LastNodes implements MapNodes {
   readonly #nodes = new Map<number, MapNode>()
 
@@ -113,22 +138,29 @@ class LastNodes implements MapNodes {
 }
 
 export interface FileMapOptions {
-  /** @default keeps one node for each level */
+  /**
+   * The cache for loaded nodes.
+   * @default keeps one node for each level
+   */
   nodes?: MapNodes
-  /** Length of the chunk of a raw CID, if known. Otherwise the chunk is loaded to find out. */
+  /**
+   * Size of the file in bytes, if its CID is a raw chunk and the size is known. Otherwise the chunk
+   * is loaded to determine it.
+   */
   rawSizeBytes?: number | undefined
 }
 
 /**
- * Finds the chunks of a file by offset, and loads manifests as it needs them. Its methods throw the errors of `load`,
- * and INVALID_ARGUMENT if a manifest is malformed or contradicts its parent.
+ * Looks up the chunks of a file by offset, loading manifests on demand. Its methods propagate
+ * errors from `load`, and throw INVALID_ARGUMENT if a manifest is malformed or contradicts its
+ * parent.
  */
 export class FileMap {
   readonly #cid: CID
   readonly #load: LoadManifest
   readonly #nodes: MapNodes
   readonly #rawSizeBytes: number | undefined
-  /** Nodes that are being loaded, so that reads at the same time load each one once. */
+  /** Loads in progress, so that concurrent reads load each node only once. */
   readonly #loading = new Map<string, Promise<MapNode>>()
 
   constructor(cid: CID, load: LoadManifest, options: FileMapOptions = {}) {
@@ -139,14 +171,17 @@ export class FileMap {
   }
 
   /**
-   * Returns the node that lists the chunk with this offset; undefined beyond the end of the file.
-   * Loads only the manifests that are not in memory.
+   * Returns the leaf node that lists the chunk at `offset`, or undefined if the offset is past the
+   * end of the file. Only manifests that are not cached are loaded.
    */
   leafAt(offset: number, options: AbortOptions = {}): Promise<MapNode | undefined> {
     return this.nodeAt(offset, 0, options)
   }
 
-  /** Like {@link leafAt}, without waiting. Also undefined if a manifest is not in memory. */
+  /**
+   * Returns the leaf node for `offset` using only cached manifests. Unlike {@link leafAt}, it is
+   * synchronous and also returns undefined on a cache miss.
+   */
   knownLeafAt(offset: number): MapNode | undefined {
     let node = this.#nodes.get(ROOT_LEVEL, 0)
     if (node === undefined || offset >= node.end) return undefined
@@ -156,7 +191,10 @@ export class FileMap {
     return node
   }
 
-  /** Like {@link leafAt}, for the node of any level. Returns the root if its level is lower. */
+  /**
+   * Returns the node at the given level that covers `offset`, or the root if the tree has fewer
+   * levels. Otherwise it behaves like {@link leafAt}.
+   */
   async nodeAt(
     offset: number,
     level: number,
@@ -173,7 +211,10 @@ export class FileMap {
     return node
   }
 
-  /** Returns the root, and loads it if needed. @throws INVALID_ARGUMENT for a directory */
+  /**
+   * Returns the root node, loading it if necessary.
+   * @throws INVALID_ARGUMENT if the CID refers to a directory
+   */
   async root(options: AbortOptions = {}): Promise<MapNode> {
     const root = this.#nodes.get(ROOT_LEVEL, 0)
     return root ?? this.#once(ROOT_LEVEL, 0, () => this.#loadRoot(options))
@@ -187,7 +228,10 @@ export class FileMap {
     return this.#keepRoot(onlyChunk(digestOf(this.#cid), sizeBytes))
   }
 
-  /** Sets the root, if the caller has loaded it already. @throws INVALID_ARGUMENT for a directory */
+  /**
+   * Sets the root from a manifest that the caller has already loaded.
+   * @throws INVALID_ARGUMENT if the manifest describes a directory
+   */
   setRoot(manifest: Manifest): MapNode {
     return this.#keepRoot(fileRoot(manifest, this.#cid))
   }
@@ -228,7 +272,10 @@ function onlyChunk(digest: Digest, sizeBytes: number): FileNode {
   return { type: 'file-leaf', level: 0, digests, sizesBytes, sizeBytes, chunks: 1 }
 }
 
-/** @throws INVALID_ARGUMENT unless the manifest is the root of a file */
+/**
+ * Checks that a manifest is the root of a file, and returns it.
+ * @throws INVALID_ARGUMENT if it is a directory or an inner node
+ */
 export function fileRoot(manifest: Manifest, cid: CID): FileNode {
   if (isFileNode(manifest)) {
     if (manifest.type === 'composed' || manifest.root !== undefined) return manifest
@@ -237,12 +284,14 @@ export function fileRoot(manifest: Manifest, cid: CID): FileNode {
   throw new DpsError('INVALID_ARGUMENT', `${formatCid(cid)} is a directory`)
 }
 
-/** The place of an ordinary file's root; undefined for an empty or composed file. */
+/**
+ * Returns the position of an ordinary file's root node, or undefined for an empty or composed file.
+ */
 export function positionOf({ sizeBytes, chunks, root }: FileNode): FilePosition | undefined {
   return root?.chunking && { chunking: root.chunking, firstChunk: 0, chunks, sizeBytes }
 }
 
-/** The place of a child below a node with this place and level. */
+/** Returns the position of the child at `index`, given its parent's position and level. */
 export function positionBelow(
   parent: FilePosition | undefined,
   level: number,
@@ -259,8 +308,9 @@ export interface ChildClaim {
 }
 
 /**
- * @param position undefined below the manifest of a composed file
- * @throws INVALID_ARGUMENT unless the child is what its parent says
+ * Checks that a child manifest matches what its parent declares about it, and returns it.
+ * @param position the child's position, or undefined inside a composed file
+ * @throws INVALID_ARGUMENT on a mismatch
  */
 export function fileChild(
   child: Manifest,
@@ -283,19 +333,28 @@ export function fileChild(
 }
 
 export interface RangeOptions extends AbortOptions {
-  /** @default 0 */
+  /**
+   * Byte offset at which the range starts.
+   * @default 0
+   */
   offset?: number
-  /** Number of bytes from `offset`. @default to the end */
+  /**
+   * Length of the range in bytes.
+   * @default to the end
+   */
   length?: number
-  /** Length of the chunk of a raw CID, if known. Otherwise the chunk is loaded to find out. */
+  /**
+   * Size of the file in bytes, if its CID is a raw chunk and the size is known. Otherwise the chunk
+   * is loaded to determine it.
+   */
   rawSizeBytes?: number
 }
 
 /**
- * Returns the chunks that contain a range of a file, in order. The first and last chunk may extend
- * beyond the range. Only the manifests of the range are loaded. Beyond the end of the file there
- * are no chunks.
- * @throws INVALID_ARGUMENT for a directory
+ * Yields the chunks that overlap a byte range of a file, in order. The first and last chunk may
+ * extend beyond the range. Only the manifests needed for the range are loaded. A range past the end
+ * of the file yields nothing.
+ * @throws INVALID_ARGUMENT if the CID refers to a directory
  */
 export async function* fileChunks(
   cid: CID,

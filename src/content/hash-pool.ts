@@ -1,6 +1,6 @@
 /**
- * Computes sha2-256 hashes in worker threads. One core hashes 1.7 GB/s, so hashing would keep the
- * main thread busy. The workers read the bytes in place, from shared memory.
+ * Computes sha2-256 hashes on worker threads. One core hashes 1.7 GB/s, so hashing would otherwise
+ * saturate the main thread. The workers read their input in place from shared memory.
  */
 import { createHash } from 'node:crypto'
 import { Worker } from 'node:worker_threads'
@@ -8,33 +8,37 @@ import { type AbortOptions, copyOf, DpsError, isMemoryTight, raceSignal } from '
 import { type Digest, sha256 } from './cid.js'
 import { HASH_WORKER_SOURCE, type HashAlgorithm, type HashJob } from './hash-worker.js'
 
-// Below this size, hashing (20 µs) costs about as much as the messages to and from a worker.
+// Inputs below this size are hashed on the calling thread, because hashing them (20 µs) costs about
+// as much as a round trip to a worker.
 const INLINE_BYTES_MAX = 32 * 1024
 
-// A worker answers all jobs of one message together. More jobs would keep their slabs in use for
-// longer.
+// Maximum number of jobs per message. A worker returns the results of a message together, so larger
+// batches would tie up their slabs for longer.
 const MESSAGE_JOBS_MAX = 16
 
 export interface HashPoolInit {
-  /** Number of threads. Each one starts with its first job. @default 2, or 1 if memory is tight */
+  /**
+   * Number of worker threads. Each starts lazily with its first job.
+   * @default 2, or 1 if memory is tight
+   */
   workers?: number
 }
 
 /**
- * Hashes bytes that arrive in pieces, in the order of the calls. Call `close` if `digest`
- * is never called.
+ * An incremental hash that processes pieces in call order. Call `close` to release it if you never
+ * call `digest`.
  */
 export interface StreamHash {
-  /** Resolves when the bytes have been read and may be overwritten. */
+  /** Adds `bytes` to the hash. Resolves once they have been read and the buffer may be reused. */
   update(bytes: Uint8Array, options?: AbortOptions): Promise<void>
-  /** Returns the hash of all updates. Must be the last call. */
+  /** Returns the hash of all data passed to `update`. This must be the last call. */
   digest(options?: AbortOptions): Promise<Digest>
   close(): void
 }
 
 /**
- * A pool of worker threads that hash. Jobs fail with CANCELLED after {@link close}, and with INTERNAL if their worker
- * crashes.
+ * A pool of worker threads for hashing. Jobs fail with CANCELLED after {@link close}, and with
+ * INTERNAL if their worker crashes.
  */
 export class HashPool {
   readonly #threads: HashThread[]
@@ -48,9 +52,10 @@ export class HashPool {
   }
 
   /**
-   * Returns the sha2-256 of `bytes`. A worker computes it if they are 32 KiB or more on a
-   * SharedArrayBuffer; otherwise this thread does. The bytes must not change until this settles,
-   * nor soon after an abort: it ends the wait, but the worker still reads them.
+   * Returns the sha2-256 of `bytes`. Inputs of 32 KiB or more that are backed by a
+   * SharedArrayBuffer are hashed by a worker, and all others on the calling thread. The bytes must
+   * not be modified until the promise settles, nor shortly after an abort, because aborting doesn't
+   * stop the worker from reading them.
    */
   digest(bytes: Uint8Array, options: AbortOptions = {}): Promise<Digest> {
     const { signal } = options
@@ -60,7 +65,8 @@ export class HashPool {
     const done = new Promise<Digest | undefined>((resolve, reject) => {
       this.#waiting.push({ job: { op: 'digest', bytes }, cost: bytes.length, resolve, reject })
     }) as Promise<Digest>
-    // Runs after the promise callbacks of this turn, so that all their calls share messages.
+    // Dispatch after this turn's promise callbacks, so that the jobs they submit are batched into
+    // the same messages.
     if (!this.#isDispatching) {
       this.#isDispatching = true
       process.nextTick(() => this.#dispatch())
@@ -68,7 +74,7 @@ export class HashPool {
     return raceSignal(done, signal)
   }
 
-  /** Gives each job to the thread with the fewest bytes to read. */
+  /** Assigns each waiting job to the thread with the fewest pending bytes. */
   #dispatch(): void {
     this.#isDispatching = false
     const waiting = this.#waiting
@@ -83,8 +89,8 @@ export class HashPool {
   }
 
   /**
-   * Returns a hash for bytes that arrive in pieces. It stays on one worker. Content below 32 KiB is
-   * hashed in this thread.
+   * Creates an incremental hash, which stays on one worker throughout. Inputs of less than 32 KiB
+   * in total are hashed on the calling thread.
    */
   stream(algorithm: HashAlgorithm = 'sha256'): StreamHash {
     return new PooledStream(this.#streams++, algorithm, () => {
@@ -106,7 +112,10 @@ export class HashPool {
     await Promise.all(this.#threads.map((thread) => thread.close()))
   }
 
-  /** Ends the threads that have no work, which frees their memory and the slabs that they have read. They start again when needed. */
+  /**
+   * Terminates idle threads, which frees their memory and releases the slabs that they have read.
+   * They restart on demand.
+   */
   async endIdleThreads(): Promise<void> {
     await Promise.all(this.#threads.map((thread) => thread.endIfIdle()))
   }
@@ -114,30 +123,36 @@ export class HashPool {
 
 interface Task {
   job: HashJob
-  /** Number of bytes to read. A thread's load is measured in them. */
+  /** Number of bytes to hash. A thread's load is the sum of these costs. */
   cost: number
   resolve(digest: Digest | undefined): void
   reject(error: unknown): void
 }
 
-/** One worker thread. It starts with the first task, and again after it has crashed or was ended. */
+/**
+ * A single worker thread. It starts with the first task, and restarts on demand after it has
+ * crashed or been terminated.
+ */
 class HashThread {
-  /** Bytes assigned to this thread and not yet read. */
+  /** Number of bytes assigned to this thread that it has not hashed yet. */
   load = 0
-  /** Number of running stream hashes on this thread. */
+  /** Number of incremental hashes in progress on this thread. */
   streams = 0
 
   #worker: Worker | undefined
   #queued: Task[] = []
   /**
-   * Messages that wait for an answer, in order. Invariant: the worker is ref'd exactly while there
-   * are any.
+   * The tasks of each message that is awaiting a response, oldest first. Invariant: the worker is
+   * ref'd if and only if this list is not empty.
    */
   #sent: Task[][] = []
   #isFlushing = false
   #closed = false
 
-  /** Number of crashes. A stream compares it to notice that its state is lost. */
+  /**
+   * Number of times that the worker has crashed. Incremental hashes compare it to detect that their
+   * state has been lost.
+   */
   generation = 0
 
   add(task: Task): void {
@@ -165,7 +180,7 @@ class HashThread {
     if (queued.length === 0) return
     this.#queued = []
     const worker = this.#started()
-    // Keeps the process alive until the answer arrives.
+    // Keep the process alive until the response arrives.
     if (this.#sent.length === 0) worker.ref()
     for (let at = 0; at < queued.length; at += MESSAGE_JOBS_MAX) {
       const tasks = queued.slice(at, at + MESSAGE_JOBS_MAX)
@@ -177,8 +192,8 @@ class HashThread {
 
   #started(): Worker {
     if (this.#worker !== undefined) return this.#worker
-    // Without the parent's options and environment, because loaders and preloaded modules would
-    // delay the start.
+    // Don't inherit the parent's options and environment, because loaders and preloaded modules
+    // would slow down startup.
     const worker = new Worker(HASH_WORKER_SOURCE, { eval: true, execArgv: [], env: {} })
     worker.on('message', (results: (Digest | undefined)[]) => this.#answered(worker, results))
     worker.on('error', (cause) => {
@@ -203,8 +218,8 @@ class HashThread {
     if (worker !== this.#worker) return
     this.#worker = undefined
     this.generation++
-    // Queued tasks fail too. Otherwise the later pieces of a stream would start a new hash in the
-    // next worker.
+    // Fail the queued tasks too. Otherwise the remaining pieces of a stream would start a fresh
+    // hash on the next worker.
     const tasks = [...this.#sent.flat(), ...this.#queued]
     this.#sent = []
     this.#queued = []
@@ -226,7 +241,7 @@ class PooledStream implements StreamHash {
   readonly #id: number
   readonly #algorithm: HashAlgorithm
   readonly #choose: () => HashThread
-  /** The first bytes are kept here, because most files are small and need no worker. */
+  /** Buffers the first bytes locally, because most files are small and never need a worker. */
   #buffered: Uint8Array[] = []
   #bufferedBytes = 0
   #thread: HashThread | undefined
@@ -302,7 +317,10 @@ class PooledStream implements StreamHash {
   }
 }
 
-/** Memory that is not shared belongs to its job, and moves to the worker. */
+/**
+ * Returns the transfer list for a job. A buffer that is not shared is owned by its job, and is
+ * transferred to the worker.
+ */
 function movedBy(job: HashJob): ArrayBuffer[] {
   return job.op === 'update' && job.bytes.buffer instanceof ArrayBuffer ? [job.bytes.buffer] : []
 }

@@ -1,9 +1,9 @@
 /**
- * The code of a hash worker. It is plain JavaScript in a string, because a file would have
- * different paths under a test runner and in a bundle.
+ * The source code of a hash worker. It is plain JavaScript in a string, because a separate file
+ * would have different paths under the test runner and in a bundle.
  *
- * A message is an array of jobs. The worker runs them in order and answers with one array of
- * results: a digest where the job produces one, otherwise undefined.
+ * Each message is an array of jobs. The worker runs them in order and responds with one array of
+ * results, containing a digest for each job that produces one and undefined for the others.
  */
 export type HashJob =
   | { op: 'digest'; bytes: Uint8Array }

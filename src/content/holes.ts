@@ -1,4 +1,4 @@
-/** Finds the runs of zeros in a file by the digests of its chunks, without reading any. */
+/** Finds runs of zeros in a file from the digests of its chunks, without reading the chunks. */
 import type { CID } from 'multiformats/cid'
 import type { AbortOptions } from '../base/index.js'
 import { AUTO_CHUNKING, chunkSizeAt } from './chunking.js'
@@ -6,16 +6,23 @@ import { type Digest, sha256 } from './cid.js'
 import { type FileChunk, fileChunks } from './file-map.js'
 import type { LoadManifest } from './manifest.js'
 
-/** Runs of zeros are cut into chunks of multiples of this size, by each chunking. */
+/**
+ * Granularity of hole detection, in bytes. Every chunking splits runs of zeros into chunks whose
+ * size is a multiple of this.
+ */
 const UNIT_BYTES = chunkSizeAt(AUTO_CHUNKING, 0)
 
-/** By size. Chunks have at most 4 MiB, so there are few. */
+/**
+ * Cache of the digests of all-zero chunks, keyed by size. It stays small because chunks are at most
+ * 4 MiB.
+ */
 const zeroDigests = new Map<number, Digest>()
 
 /**
- * Like `lseek` with SEEK_DATA or SEEK_HOLE. A hole consists of whole chunks of zeros. Other zeros count as data.
+ * Finds the next data or the next hole in a range of a file, like `lseek` with SEEK_DATA or
+ * SEEK_HOLE. Only chunks that consist entirely of zeros count as holes.
  *
- * @returns the first byte offset in the range that is data, or is in a hole. Undefined if there is none
+ * @returns the first matching byte offset in the range, or undefined if there is none
  */
 export async function seekInFile(
   cid: CID,
@@ -24,7 +31,8 @@ export async function seekInFile(
 ): Promise<number | undefined> {
   let isInHole = false
   for await (const chunk of fileChunks(cid, load, { offset, length })) {
-    // Hashing zeros for every size would cost as much as reading the file. But a hole often ends with a shorter chunk.
+    // Check only likely sizes, because hashing zeros for every size would cost as much as reading
+    // the file. Inside a hole, check any size, because a hole often ends with a shorter chunk.
     const isLikely: boolean = isInHole || chunk.sizeBytes % UNIT_BYTES === 0
     isInHole = isLikely && isZero(chunk)
     if (isInHole === (wanted === 'hole')) return Math.max(offset, chunk.offset)
@@ -32,7 +40,10 @@ export async function seekInFile(
   return undefined
 }
 
-/** The number of bytes in the file's holes, less the short chunks at their ends. */
+/**
+ * Returns the total size, in bytes, of a file's holes, not counting a short chunk at the end of a
+ * hole.
+ */
 export async function holeBytes(
   cid: CID,
   load: LoadManifest,

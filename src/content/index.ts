@@ -1,11 +1,12 @@
 /**
- * Content without disks and peers: CIDs, chunkers, manifests, the format of a chunk on disk
- * (records), hashing in worker threads, and the parity of erasure coding.
+ * The content model, independent of disks and peers: CIDs, chunkers, manifests, the on-disk record
+ * format of a chunk, hashing on worker threads, and erasure coding.
  *
- * Goals: the same bytes with the same chunking have the same file_id on every node, for ever;
- * decoders reject everything that the encoders would not write; memory grows with the depth of a
- * tree and not with the size of the file.
- * Non-goals: disks, peers, paths. The caller provides a function that loads manifests.
+ * Goals: the same bytes with the same chunking always have the same file_id on every node; decoders
+ * reject anything that the encoders would not write; and memory use grows with the depth of a tree,
+ * not with the size of the file.
+ *
+ * Non-goals: disks, peers and paths. The caller provides a function that loads manifests.
  *
  * @example
  * const builder = new FileTreeBuilder(AUTO_CHUNKING, (block) => blocks.push(block))

@@ -1,22 +1,28 @@
 /**
- * The types of decoded manifests. Digests are views on the manifest's own bytes, because a leaf
- * with 16,384 chunks would otherwise need as many CID objects before its first byte can be read.
+ * The types of decoded manifests. Digests are views of the manifest's own bytes, because otherwise
+ * a leaf with 16,384 chunks would need that many CID objects before its first byte could be read.
  */
 import type { CID } from 'multiformats/cid'
 import type { AbortOptions } from '../base/index.js'
 import type { Chunking } from './chunking.js'
 import { type ChunkKind, type Digest, digestOf, kindOf } from './cid.js'
 
-/** Largest number of children in one manifest. 16,384 chunk CIDs with their lengths take about 0.7 MB. */
+/**
+ * Maximum number of children in one manifest. 16,384 chunk CIDs and their lengths take about 0.7
+ * MB.
+ */
 export const MANIFEST_CHILDREN_MAX = 16_384
 
 /**
- * Largest size of one manifest: the limit of an IPFS block. With long names, a directory manifest
- * reaches it before 16,384 entries.
+ * Maximum size of an encoded manifest, in bytes, equal to the IPFS block size limit. A directory
+ * manifest with long names reaches it before it has 16,384 entries.
  */
 export const MANIFEST_BYTES_MAX = 2 * 1024 * 1024
 
-/** Largest number of children in a manifest of a composed file: a small change writes it anew. */
+/**
+ * Maximum number of children in a manifest of a composed file. It is kept low because even a small
+ * change rewrites the whole manifest.
+ */
 export const COMPOSED_CHILDREN_MAX = 1024
 
 /** An encoded manifest that is ready to be stored. */
@@ -27,20 +33,20 @@ export interface ManifestBlock {
 
 /** Fields that only the root of a file's tree has. */
 export interface FileRoot {
-  /** sha2-256 of the whole content. */
+  /** The sha2-256 of the entire file. */
   sha256: Digest
-  /** The parameters that had an effect on this content. Absent only for an empty file. */
+  /** The chunking parameters that affected this file. Absent only if the file is empty. */
   chunking?: Chunking
 }
 
-/** A file's chunks, in order. */
+/** A leaf manifest of a file, which lists chunks in file order. */
 export interface FileLeaf {
   type: 'file-leaf'
   level: 0
   digests: Digest[]
   /**
-   * Length of each chunk. Invariant: one for each digest, none is zero, and their sum is
-   * `sizeBytes`.
+   * Length of each chunk, in bytes. Invariant: there is one length per digest, none is zero, and
+   * they add up to `sizeBytes`.
    */
   sizesBytes: number[]
   sizeBytes: number
@@ -48,33 +54,39 @@ export interface FileLeaf {
   root?: FileRoot
 }
 
-/** File manifests of the next lower level, in order. All but the last are full. */
+/**
+ * An inner manifest of a file, which lists the manifests of the next lower level in order. All
+ * children except the last are full.
+ */
 export interface FileIndex {
   type: 'file-index'
   level: number
   digests: Digest[]
-  /** Content bytes below each child. */
+  /** Number of file bytes below each child. */
   sizesBytes: number[]
   sizeBytes: number
   /**
-   * Number of chunks below. Invariant: it determines the number of children at each level, because
-   * nodes are filled from the left.
+   * Total number of chunks below this node. Invariant: it determines the number of children at each
+   * level, because nodes are filled from left to right.
    */
   chunks: number
   root?: FileRoot
 }
 
 /**
- * A file that was composed of parts, or a part of one. Its chunks have any length, and there is no
- * hash of the whole content. Its children may also be inner manifests of ordinary files.
+ * A manifest of a composed file, either its root or an inner node. Chunks may have any length, and
+ * there is no whole-file hash. Its children may also be inner manifests of ordinary files.
  */
 export interface ComposedNode {
   type: 'composed'
-  /** 0: the children are chunks. n: they are manifests of level n - 1. */
+  /**
+   * Level of the node. At level 0 the children are chunks, and at level n they are manifests of
+   * level n - 1.
+   */
   level: number
   digests: Digest[]
   sizesBytes: number[]
-  /** Number of chunks below each child; 1 for a chunk. */
+  /** Number of chunks below each child, or 1 if the child is itself a chunk. */
   chunkCounts: number[]
   sizeBytes: number
   chunks: number
@@ -82,32 +94,33 @@ export interface ComposedNode {
 }
 
 /**
- * `name` is one name, without a slash; see `nameOfBytes` for bytes that are not UTF-8. The `sizeBytes` of a directory
- * is that of all content below it.
+ * A file, directory or symlink in a directory manifest. `name` is a single path component; see
+ * `nameOfBytes` for names that are not valid UTF-8. For a directory, `sizeBytes` is the total size
+ * of all files below it.
  */
 export type DirectoryEntry =
   | { name: string; kind: 'file' | 'directory'; cid: CID; sizeBytes: number }
   | { name: string; kind: 'symlink'; target: string; sizeBytes: 0 }
 
-/** A directory's entries, in the byte order of their names. */
+/** A leaf manifest of a directory, which lists entries in the byte order of their names. */
 export interface DirectoryLeaf {
   type: 'directory-leaf'
   level: 0
   entries: DirectoryEntry[]
-  /** Content bytes below. */
+  /** Total size, in bytes, of all files below this node. */
   sizeBytes: number
 }
 
 export interface DirectoryChild {
   digest: Digest
   sizeBytes: number
-  /** Number of entries below. */
+  /** Number of directory entries below this child. */
   entries: number
-  /** Invariant: the name of the first entry below. */
+  /** Name of the first directory entry below this child. */
   firstName: string
 }
 
-/** Directory manifests of the next lower level, in order. */
+/** An inner manifest of a directory, which lists the manifests of the next lower level in order. */
 export interface DirectoryIndex {
   type: 'directory-index'
   level: number
@@ -121,16 +134,20 @@ export type DirectoryNode = DirectoryLeaf | DirectoryIndex
 export type Manifest = FileNode | DirectoryNode
 
 /**
- * Loads manifests, for example from a store or a peer. The bytes must have been verified against
- * the CID. For a raw CID it returns the chunk.
+ * A function that loads a manifest, for example from a store or a peer, or a chunk if given a raw
+ * CID. It must verify the bytes against the CID.
  *
- * @param options.offset where the block begins in its file. An erasure coded file is searched from there
+ * @param options.offset the block's offset within its file. For an erasure-coded file, the search
+ *   for the block starts there
  */
 export type LoadManifest = (
   cid: CID,
   options?: AbortOptions & { offset?: number | undefined },
 ) => Promise<Uint8Array>
 
+/**
+ * Checks whether a manifest belongs to a file, ordinary or composed, rather than to a directory.
+ */
 export function isFileNode(manifest: Manifest): manifest is FileNode {
   return manifest.type !== 'directory-leaf' && manifest.type !== 'directory-index'
 }
@@ -138,13 +155,13 @@ export function isFileNode(manifest: Manifest): manifest is FileNode {
 export interface ManifestChild {
   digest: Digest
   kind: ChunkKind
-  /** Length of a chunk, or the content bytes below a manifest. */
+  /** Length of the chunk, or the number of file bytes below the manifest. */
   sizeBytes: number
 }
 
 /**
- * Returns the direct children, repeated ones too, so that references can be counted. Symlinks have
- * none.
+ * Yields the direct children of a manifest, including duplicates, so that references can be
+ * counted. Symlinks are skipped.
  */
 export function* manifestChildren(manifest: Manifest): Generator<ManifestChild, void, undefined> {
   switch (manifest.type) {

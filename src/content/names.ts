@@ -1,21 +1,22 @@
 /**
- * Names and symlink targets that a directory can contain.
+ * Validates and converts the names and symlink targets that a directory can contain.
  *
- * On most file systems a name may be any bytes. Here it is a string. Bytes that are not UTF-8 are
- * represented as lone surrogates: U+DC80 for the byte 0x80 up to U+DCFF for 0xFF (as in Python's
- * "surrogateescape"). So each name has exactly one string, which can be converted back to the same
- * bytes.
+ * On most file systems a name is an arbitrary byte sequence, but here it is a string. Bytes that
+ * are not valid UTF-8 are represented as lone surrogates, from U+DC80 for 0x80 to U+DCFF for 0xFF,
+ * as in Python's "surrogateescape". Each name thus has exactly one string form, which converts back
+ * to the same bytes.
  */
 import { isUtf8 } from 'node:buffer'
 import { DpsError } from '../base/index.js'
 
-// More than any file system allows (255 bytes, or 255 UTF-16 units), and small enough that a
-// manifest with the longest names still has over a thousand entries.
+// Maximum length of a name in a manifest, in bytes. It exceeds what any file system allows (255
+// bytes or 255 UTF-16 code units), yet a manifest full of the longest names still holds over a
+// thousand entries.
 const MANIFEST_NAME_BYTES_MAX = 1024
-/** The same limit as PATH_MAX in Linux. */
+/** Maximum length of a symlink target, in bytes. It matches PATH_MAX on Linux. */
 const MANIFEST_TARGET_BYTES_MAX = 4096
 
-/** Returns why a name is not allowed for an entry, or undefined if it is. */
+/** Returns the reason why `name` is not a valid entry name, or undefined if it is valid. */
 function nameProblem(name: string): string | undefined {
   if (name === '') return 'it is empty'
   if (name === '.' || name === '..') return 'it points outside its directory'
@@ -25,8 +26,9 @@ function nameProblem(name: string): string | undefined {
 }
 
 /**
- * Like {@link nameProblem}, for symlink targets. A target may be absolute or point outside the
- * directory, because it is only stored and never followed.
+ * Returns the reason why `target` is not a valid symlink target, or undefined if it is valid. A
+ * target may be absolute or point outside the directory, because it is only stored and never
+ * followed.
  */
 function targetProblem(target: string): string | undefined {
   if (target === '') return 'it is empty'
@@ -37,7 +39,10 @@ function targetProblem(target: string): string | undefined {
 const WINDOWS_DEVICES =
   /^(con|conin\$|conout\$|prn|aux|nul|com[0-9\u00b9\u00b2\u00b3]|lpt[0-9\u00b9\u00b2\u00b3]) *(\..*)?$/i
 
-/** Returns why `name` can't be the name of a file here. Undefined if it can. */
+/**
+ * Returns the reason why `name` can't be used as a local file name on the given platform, or
+ * undefined if it can.
+ */
 export function fileNameProblem(
   name: string,
   platform: NodeJS.Platform = process.platform,
@@ -61,18 +66,22 @@ const ESCAPED_BYTES = /[\u{dc80}-\u{dcff}]+/gu
 const ESCAPE = 0xdc00
 
 function textProblem(text: string, bytesMax: number): string | undefined {
-  // A second string for the same bytes would be a second name for the same file.
+  // Reject non-canonical escapes, because two strings for the same bytes would give one file two
+  // names.
   if (!isText(text) && nameOfBytes(bytesOfName(text)) !== text) return 'it is not Unicode text'
   if (text.length * 3 <= bytesMax) return undefined
   return bytesOfName(text).length > bytesMax ? `it is longer than ${bytesMax} bytes` : undefined
 }
 
-/** Whether the bytes of a name are valid UTF-8. */
+/** Checks whether a name is valid UTF-8, that is, contains no escaped bytes. */
 export function isText(name: string): boolean {
   return !LONE_SURROGATE.test(name)
 }
 
-/** The bytes of a name on disk. The reverse of {@link nameOfBytes}. */
+/**
+ * Converts a name to the bytes that represent it on disk. This is the inverse of
+ * {@link nameOfBytes}.
+ */
 export function bytesOfName(name: string): Buffer {
   if (isText(name)) return Buffer.from(name)
   const parts: Buffer[] = []
@@ -86,8 +95,8 @@ export function bytesOfName(name: string): Buffer {
 }
 
 /**
- * Decodes UTF-8 without loss. Each invalid byte becomes a lone surrogate from U+DC80 to U+DCFF, as with Python's
- * "surrogateescape" (PEP 383).
+ * Converts the raw bytes of a name to a string losslessly. Each byte that is not valid UTF-8
+ * becomes a lone surrogate from U+DC80 to U+DCFF, as with Python's "surrogateescape" (PEP 383).
  */
 export function nameOfBytes(bytes: Uint8Array): string {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
@@ -105,7 +114,7 @@ export function nameOfBytes(bytes: Uint8Array): string {
   return name + buffer.toString('utf8', textFrom)
 }
 
-/** Length of the UTF-8 character that begins at `at`, or 0 if none does. */
+/** Returns the length of the UTF-8 sequence that starts at `at`, or 0 if it is invalid. */
 function characterBytes(buffer: Buffer, at: number): number {
   const first = buffer[at]!
   if (first < 0x80) return 1
@@ -114,19 +123,27 @@ function characterBytes(buffer: Buffer, at: number): number {
   return end <= buffer.length && isUtf8(buffer.subarray(at, end)) ? length : 0
 }
 
-/** Converts a path for the functions of `fs`. Paths that are not UTF-8 become bytes. */
+/**
+ * Converts a path into an argument for `fs` functions. Paths that are not valid UTF-8 become a
+ * Buffer.
+ */
 export function localPath(path: string): string | Buffer {
   return isText(path) ? path : bytesOfName(path)
 }
 
-/** Formats a name for people: bytes that are not UTF-8 become escapes, as in `caf\xe9`. */
+/**
+ * Formats a name for display, showing bytes that are not valid UTF-8 as escapes, as in `caf\xe9`.
+ */
 export function readableName(name: string): string {
   if (isText(name)) return name
   const hex = (char: string) => `\\x${(char.charCodeAt(0) - ESCAPE).toString(16)}`
   return name.replace(ESCAPED_BYTES, (escaped) => Array.from(escaped, hex).join(''))
 }
 
-/** @throws INVALID_ARGUMENT if the name is not allowed */
+/**
+ * Validates the name of a directory entry.
+ * @throws INVALID_ARGUMENT if the name is not allowed
+ */
 export function checkName(name: string): void {
   const problem = nameProblem(name)
   if (problem === undefined) return
@@ -135,7 +152,10 @@ export function checkName(name: string): void {
   })
 }
 
-/** @throws INVALID_ARGUMENT if the target is not allowed */
+/**
+ * Validates the target of the symlink called `name`.
+ * @throws INVALID_ARGUMENT if the target is not allowed
+ */
 export function checkTarget(name: string, target: string): void {
   const problem = targetProblem(target)
   if (problem === undefined) return
@@ -144,14 +164,15 @@ export function checkTarget(name: string, target: string): void {
   })
 }
 
-/** Quotes and shortens a name for messages, and escapes control characters. */
+/** Quotes a name for use in a message, truncating it and escaping control characters. */
 export function quoted(name: string): string {
   return JSON.stringify(name.length > 80 ? `${name.slice(0, 80)}…` : name)
 }
 
 /**
- * Compares names by the byte order of their UTF-8, which is the order of directory entries.
- * JavaScript's `<` differs: it places characters outside the basic plane before U+E000 to U+FFFF.
+ * Compares two names by their UTF-8 bytes, which is the sort order of directory entries.
+ * JavaScript's `<` differs, because it sorts characters outside the Basic Multilingual Plane before
+ * U+E000 to U+FFFF.
  */
 export function compareNames(a: string, b: string): number {
   const length = Math.min(a.length, b.length)
@@ -166,8 +187,8 @@ export function compareNames(a: string, b: string): number {
 }
 
 /**
- * Whether the character stands for a byte that is not UTF-8. Otherwise it may be the second half of
- * a surrogate pair.
+ * Checks whether the code unit at `at` is an escaped non-UTF-8 byte, as opposed to an ordinary
+ * character or the second half of a surrogate pair.
  */
 function isEscape(name: string, at: number): boolean {
   const unit = name.charCodeAt(at)
@@ -176,7 +197,10 @@ function isEscape(name: string, at: number): boolean {
   return before < 0xd800 || before > 0xdbff
 }
 
-/** Moves surrogates (U+10000 and up) behind the rest of the basic plane. */
+/**
+ * Maps a UTF-16 code unit to a sort key that places surrogates (U+10000 and above) after the rest
+ * of the Basic Multilingual Plane.
+ */
 function codeOrder(unit: number): number {
   if (unit < 0xd800) return unit
   return unit < 0xe000 ? unit + 0x2000 : unit - 0x800

@@ -1,6 +1,6 @@
 /**
- * The header of a stored chunk. Every read checks the CRC of the bytes, which is fast. Verification and
- * other peers check the sha2-256.
+ * Encodes and decodes the header of a stored chunk. Every read checks the data's CRC, which is
+ * fast. The sha2-256 is checked during verification and by receiving peers.
  */
 
 import { crc32c, DpsError } from '../base/index.js'
@@ -21,17 +21,18 @@ const AT_HEADER_CRC = 44
 export interface RecordHeader {
   kind: ChunkKind
   digest: Digest
-  /** Length of the bytes after the header. */
+  /** Length, in bytes, of the data that follows the header. */
   sizeBytes: number
-  /** CRC-32 of the bytes after the header. The header's own checksum is a CRC-32C. */
+  /** CRC-32 of the data that follows the header. The header's own checksum is a CRC-32C. */
   dataCrc: number
 }
 
 /**
- * Returns the 48 bytes before a stored chunk. See docs/internals/formats.md#chunk-records.
+ * Encodes the 48-byte header that precedes a stored chunk. See
+ * docs/internals/formats.md#chunk-records.
  *
- * @param header where to write them
- * @throws INVALID_ARGUMENT above 4 MiB, or if the digest doesn't have 32 bytes
+ * @param header the buffer to write the header into
+ * @throws INVALID_ARGUMENT if the chunk exceeds 4 MiB or the digest is not 32 bytes long
  */
 export function encodeRecordHeader(
   { kind, digest, sizeBytes, dataCrc }: RecordHeader,
@@ -55,9 +56,11 @@ export function encodeRecordHeader(
 }
 
 /**
- * Checks the CRC of the header, but not that of the chunk. The returned digest is a view on `header`.
+ * Decodes the header of a stored chunk. It verifies the header's CRC, but not the CRC of the data.
+ * The returned digest is a view of `header`.
  *
- * @throws DATA_LOSS on damage, FAILED_PRECONDITION for an undamaged header of a newer version
+ * @throws DATA_LOSS if the header is corrupt, FAILED_PRECONDITION if it is intact but from a newer
+ *   version
  */
 export function decodeRecordHeader(header: Uint8Array): RecordHeader {
   if (header.length < RECORD_HEADER_BYTES) {

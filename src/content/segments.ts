@@ -1,8 +1,9 @@
 /**
- * Segments let holders keep parts of a file. A segment is a composed file that lists some of its chunks. The first
- * segment is the index: it lists a chunk that says which segment has which range of the file, and then the file's
- * manifests. These are listed as chunks, so that their holders need not have what they refer to.
- * docs/internals/formats.md describes the layout.
+ * Segments let holders store parts of a file. A segment is a composed file that lists some of the
+ * file's chunks. The first segment is the index: it lists a chunk that maps each range of the file
+ * to a segment, followed by the file's manifests. The manifests are listed as plain chunks, so that
+ * the index's holders don't need the data that they reference. docs/internals/formats.md describes
+ * the layout.
  */
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, DpsError } from '../base/index.js'
@@ -24,16 +25,23 @@ import { fileChunks } from './file-map.js'
 import type { LoadManifest } from './manifest.js'
 import { COMPOSED_AVERAGE_BYTES_MIN, COMPOSED_SHORT_CHUNKS_MAX } from './shape.js'
 
-/** Says which segment has the chunks at each offset of a file. Ranges begin and end with chunks. */
+/**
+ * Maps each byte range of a file to the segment that contains its chunks. Ranges start and end on
+ * chunk boundaries.
+ */
 export class SegmentRanges<S> {
   readonly #segments: S[] = []
   readonly #ends: number[] = []
 
+  /** Total size, in bytes, of all ranges added so far. */
   get sizeBytes(): number {
     return this.#ends.at(-1) ?? 0
   }
 
-  /** Adds the next bytes of the file. @throws RESOURCE_EXHAUSTED if the ranges no longer fit into a chunk */
+  /**
+   * Assigns the next `sizeBytes` bytes of the file to `segment`.
+   * @throws RESOURCE_EXHAUSTED if the list of ranges no longer fits into a chunk
+   */
   push(segment: S, sizeBytes: number): void {
     const end = this.sizeBytes + sizeBytes
     if (this.#ends.length > 0 && this.#segments.at(-1) === segment) this.#ends.pop()
@@ -44,12 +52,18 @@ export class SegmentRanges<S> {
     })
   }
 
-  /** Undefined beyond the end of the file. */
+  /**
+   * Returns the segment that contains `offset`, or undefined if the offset is past the end of the
+   * file.
+   */
   at(offset: number): S | undefined {
     return this.#segments[this.#indexAt(offset)]
   }
 
-  /** The ranges that cover `sizeBytes` from `offset`, in order. The first and the last one are cut to fit. */
+  /**
+   * Returns the ranges that cover `sizeBytes` bytes starting at `offset`, in order. The first and
+   * last range are trimmed to fit.
+   */
   slice(offset = 0, sizeBytes = this.sizeBytes): { segment: S; sizeBytes: number }[] {
     const found: { segment: S; sizeBytes: number }[] = []
     const end = Math.min(offset + sizeBytes, this.sizeBytes)
@@ -61,7 +75,7 @@ export class SegmentRanges<S> {
     return found
   }
 
-  /** For each segment, the sum of its ranges. */
+  /** Returns the total size of each segment's ranges, in bytes. */
   totals(): Map<S, number> {
     const totals = new Map<S, number>()
     for (const { segment, sizeBytes } of this.slice()) {
@@ -81,15 +95,21 @@ export class SegmentRanges<S> {
   }
 }
 
-/** Segments have their position in the file's list of segments as their number. The index itself has 0. */
+/**
+ * The layout of a file across its segments. Segments are numbered by their position in the file's
+ * segment list, and the index itself is number 0.
+ */
 export interface SegmentMap {
   ranges: SegmentRanges<number>
-  /** For each segment after the index, about how many of its bytes the file needs. Equals its size only if it needs all. */
+  /**
+   * For each segment after the index, the approximate number of its bytes that the file uses. It
+   * equals the segment's size only if the file uses all of them.
+   */
   usedBytes: readonly number[]
 }
 
 export interface SegmentIndex extends SegmentMap {
-  /** The lengths of the manifests, by the keys of their digests. */
+  /** The encoded length of each of the file's manifests, keyed by `digestKey`. */
   manifests: ReadonlyMap<string, number>
 }
 
@@ -97,13 +117,18 @@ const FORMAT = 1
 const HEADER_BYTES = 3 + DIGEST_BYTES
 const SIZE_BYTES = 6
 const RANGE_BYTES = 2 + SIZE_BYTES
-/** Leaves room for the header and the sizes of all segments. */
+/**
+ * Maximum number of ranges in a segment map. It leaves enough of the chunk for the header and the
+ * sizes of all segments.
+ */
 const RANGES_MAX = (MAX_CHUNK_BYTES - 2 ** 16 * SIZE_BYTES) / RANGE_BYTES
 
 /**
- * Encodes the first chunk of an index. See docs/internals/formats.md#segments.
+ * Encodes a segment map, which is the first chunk of an index. See
+ * docs/internals/formats.md#segments.
  *
- * @param fileIds of the segments after the index. Their hash is included, so the index changes whenever they do
+ * @param fileIds the file_ids of the segments after the index. Their hash is included, so the index
+ *   changes whenever they do
  */
 export function encodeSegmentMap(
   { ranges, usedBytes }: SegmentMap,
@@ -116,13 +141,17 @@ export function encodeSegmentMap(
   at += DIGEST_BYTES
   for (const bytes of usedBytes) at = out.writeUIntBE(bytes, at, SIZE_BYTES)
   for (const { segment, sizeBytes } of all) {
-    // Less 1, because the largest file has 2^48 bytes.
+    // Store the size minus 1, so that the maximum of 2^48 bytes fits into 6 bytes.
     at = out.writeUIntBE(sizeBytes - 1, out.writeUInt16BE(segment, at), SIZE_BYTES)
   }
   return out
 }
 
-/** Loads the manifests of an index and its first chunk. @throws DATA_LOSS if the content is no index */
+/**
+ * Reads a file's index segment, loading only the index's own manifests and its first chunk, the
+ * segment map.
+ * @throws DATA_LOSS if the CID doesn't refer to an index
+ */
 export async function readSegmentIndex(
   index: CID,
   load: (cid: CID) => Promise<Uint8Array>,
@@ -149,10 +178,12 @@ export async function readSegmentIndex(
 }
 
 /**
- * Builds a segment that lists these chunks. A composed file may have only a few short chunks, so if there are more, a
- * chunk of zeros follows each one.
+ * Builds a segment that lists the given chunks. A composed file may contain only a few short
+ * chunks, so if there are more than that, each short chunk is followed by a chunk of zeros as
+ * padding.
  *
- * @returns `blocks`: the new blocks, which its holders need besides the chunks
+ * @returns the segment's CID and size, and in `blocks` the new blocks that its holders need in
+ *   addition to the chunks
  */
 export async function buildSegment(
   chunks: readonly StripedChunk[],
@@ -180,14 +211,17 @@ export async function buildSegment(
   return { cid, sizeBytes, blocks }
 }
 
-/** A file whose segments another one may share. */
+/** An existing file whose segments may be shared by another file. */
 export interface SegmentSource<S> {
   cid: CID
   ranges: SegmentRanges<S>
   load: LoadManifest
 }
 
-/** The next bytes of a file: in a segment of a source, a chunk that no source has, or equal to earlier bytes. */
+/**
+ * A contiguous part of a file, classified as one of three kinds: data that is already in a source's
+ * segment, a new chunk, or a repeat of earlier data in the same file.
+ */
 export type FileSpan<S> = { sizeBytes: number } & (
   | {
       segment: S /** Set if the file has these bytes more often than the sources. */
@@ -202,21 +236,24 @@ export type FileSpan<S> = { sizeBytes: number } & (
 )
 
 /**
- * Compares a file with others. Loads no chunks, and of the manifests that list chunks only those that differ. So the
- * work grows with the changes, and repeated subtrees, as in sparse files, count once.
+ * Compares a file with existing files to find the data that they share. It loads no chunks, and
+ * only those leaf manifests that differ. The cost is therefore proportional to the changes, and
+ * repeated subtrees, as in sparse files, are processed only once.
  */
 export class FileDifference<S> {
   readonly #cid: CID
   readonly #load: LoadManifest
-  /** Where the sources have a block, by the key of its digest. */
+  /** The location of each block within the sources, keyed by `digestKey`. */
   readonly #shared = new Map<string, { ranges: SegmentRanges<S>; offset: number }>()
-  /** How often the sources have a block, if more than once. */
+  /**
+   * Number of times that each block occurs in the sources. Blocks that occur only once are omitted.
+   */
   readonly #times = new Map<string, number>()
 
   /**
-   * Loads the manifests that are needed to compare the file `cid` with the sources.
+   * Creates a comparison of the file `cid` with `sources`, loading the manifests that it needs.
    *
-   * @param load is called several times for the same manifest
+   * @param load loads the file's manifests, and may be called several times for the same one
    */
   static async of<S>(
     cid: CID,
@@ -260,9 +297,9 @@ export class FileDifference<S> {
   }
 
   /**
-   * The manifests of the file, each once, the root first.
+   * Lists the file's distinct manifests, starting with the root.
    *
-   * @param isHeld true leaves out a manifest and those below it
+   * @param isHeld returns true to skip a manifest and everything below it
    */
   async manifests(
     isHeld: (digest: Digest) => boolean = () => false,
@@ -282,9 +319,12 @@ export class FileDifference<S> {
     return [...found.values()]
   }
 
-  /** Describes the whole file in its order. @param isKept false for segments whose chunks count as new */
+  /**
+   * Yields spans that describe the whole file, in order.
+   * @param isKept returns false for segments whose chunks should be treated as new
+   */
   async *spans(isKept: (segment: S) => boolean = () => true): AsyncGenerator<FileSpan<S>> {
-    /** The first offset of each manifest that was opened. */
+    /** Offset of the first occurrence of each manifest that has been opened. */
     const opened = new Map<string, number>()
     const used = new Map<string, number>()
     const stack = (await openFile(this.#cid, this.#load)).reverse()
@@ -308,7 +348,10 @@ export class FileDifference<S> {
     }
   }
 
-  /** The children of a shared manifest are shared too. They are only needed if some of its segments are not kept. */
+  /**
+   * Registers the children of a shared manifest as shared too. This is needed only if some of the
+   * manifest's segments are not kept.
+   */
   #shareChildren(
     children: readonly Subtree[],
     source: { ranges: SegmentRanges<S>; offset: number },

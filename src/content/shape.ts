@@ -1,7 +1,8 @@
 /**
- * Checks the shape of a file's tree. The number of chunks determines it, because nodes are filled
- * from the left. With fixed chunking, it also determines every length. A second tree for the same
- * content would be a second file_id, so trees of any other shape are rejected.
+ * Validates the shape of a file's manifest tree. The number of chunks determines the shape, because
+ * nodes are filled from left to right. With fixed chunking, it also determines every length. Trees
+ * of any other shape are rejected, because a second tree for the same data would give the file a
+ * second file_id.
  */
 import { DpsError } from '../base/index.js'
 import {
@@ -21,29 +22,41 @@ import {
   MANIFEST_CHILDREN_MAX,
 } from './manifest.js'
 
-/** Number of chunks below one full child of a node at this level. It is 1 for a leaf. */
+/**
+ * Returns the number of chunks below one full child of a node at the given level. The result is 1
+ * for a leaf.
+ */
 export function chunksPerChild(level: number): number {
   return MANIFEST_CHILDREN_MAX ** level
 }
 
-/** Number of chunks below a child. In an ordinary file, all children but the last are full. */
+/**
+ * Returns the number of chunks below the child at `index`. In an ordinary file, all children except
+ * the last are full.
+ */
 export function chunksBelow(node: FileNode, index: number): number {
   if (node.type === 'composed') return node.chunkCounts[index]!
   const span = chunksPerChild(node.level)
   return Math.min(span, node.chunks - index * span)
 }
 
-/** The place of a node in its tree. */
+/**
+ * The position of a node within an ordinary file, along with the file-wide values needed to
+ * validate it.
+ */
 export interface FilePosition {
   chunking: Chunking
-  /** Index of the first chunk below the node, in the whole file. */
+  /** File-wide index of the first chunk below the node. */
   firstChunk: number
-  /** Number of chunks of the whole file. */
+  /** Total number of chunks in the file. */
   chunks: number
   sizeBytes: number
 }
 
-/** @throws INVALID_ARGUMENT if the file's chunker would not produce these lengths */
+/**
+ * Checks that the lengths of a node's children are consistent with the file's chunking.
+ * @throws INVALID_ARGUMENT if the file's chunker could not have produced them
+ */
 export function checkLengths(node: FileNode, position: FilePosition): void {
   const span = chunksPerChild(node.level)
   for (let i = 0; i < node.sizesBytes.length; i++) {
@@ -72,7 +85,11 @@ function lengthsOf(position: FilePosition, first: number, end: number) {
   }
 }
 
-/** @throws INVALID_ARGUMENT if this can't be the root of a file's tree */
+/**
+ * Checks that `node` is a valid root of an ordinary file, with a depth, chunk count, lengths and
+ * hash that are consistent with its chunking.
+ * @throws INVALID_ARGUMENT if it is not
+ */
 export function checkFileRoot(node: FileNode, root: FileRoot): void {
   const { level, chunks, sizeBytes } = node
   if (level > 0 && chunks <= chunksPerChild(level))
@@ -95,16 +112,22 @@ export function checkFileRoot(node: FileNode, root: FileRoot): void {
   if (level === 0 && chunks === 1) checkWhole(root, node.digests[0]!)
 }
 
-/** Enough for the largest content if all nodes are a quarter full. */
+/**
+ * Maximum level of a composed file's manifest. It is enough for the largest possible file, even if
+ * all nodes are only a quarter full.
+ */
 const COMPOSED_LEVEL_MAX = 4
 /**
- * Chunks of a composed file are at least this long on average, apart from a few. Otherwise a short
- * manifest could describe more chunks than anybody can read.
+ * Minimum average chunk size of a composed file, in bytes, not counting a few short chunks. Without
+ * this limit, a small manifest could describe more chunks than could ever be read.
  */
 export const COMPOSED_AVERAGE_BYTES_MIN = 2 * 1024
 export const COMPOSED_SHORT_CHUNKS_MAX = 3
 
-/** @throws INVALID_ARGUMENT unless the node can be a part of a composed file */
+/**
+ * Checks that a node of a composed file is within the limits on its level, child count and sizes.
+ * @throws INVALID_ARGUMENT if it is not
+ */
 export function checkComposed(node: ComposedNode): void {
   const { level, sizesBytes, chunkCounts, sizeBytes, chunks } = node
   if (level > COMPOSED_LEVEL_MAX) throw bad(`level ${level} is too high`)
@@ -130,6 +153,6 @@ function checkWhole(root: FileRoot, expected: Uint8Array): void {
 }
 
 function bad(why: string): DpsError {
-  // Exit code 1: see `decodeManifest`.
+  // Use exit code 1 rather than 2, because the data is invalid, not the command line.
   return new DpsError('INVALID_ARGUMENT', `manifest: ${why}`, { exitCode: 1 })
 }

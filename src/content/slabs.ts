@@ -2,21 +2,26 @@
 import { type AbortOptions, DpsError, memoryFor } from '../base/index.js'
 
 export interface Slab {
-  /** `slabBytes` long, on a SharedArrayBuffer. Contains old data of its previous user. */
+  /**
+   * The slab's memory: `slabBytes` bytes of a SharedArrayBuffer. It is not cleared, so it may
+   * contain data from its previous user.
+   */
   readonly buffer: Uint8Array
-  /** Returns the slab to the pool. A second call has no effect. */
+  /** Returns the slab to the pool. Idempotent. */
   release(): void
 }
 
 export interface SlabPoolInit {
   slabBytes: number
-  /** Largest number of slabs. A small memory budget lowers it, down to two. */
+  /** Maximum number of slabs. A small memory budget can reduce it, but not below two. */
   slabs: number
 }
 
-/** A buffer pool in shared memory. It allocates all its slabs at the first {@link acquire}. */
+/**
+ * A pool of buffers in shared memory. All slabs are allocated on the first call to {@link acquire}.
+ */
 export class SlabPool {
-  /** The pools that have their memory. */
+  /** All pools whose memory is currently allocated. */
   static readonly #allocated = new Set<SlabPool>()
   readonly #slabBytes: number
   readonly #slabs: number
@@ -30,16 +35,16 @@ export class SlabPool {
   }
 
   /**
-   * Drops the memory of all pools of which no slab is in use. It is freed once this thread and the hash workers have
-   * collected their garbage.
+   * Releases the memory of every pool that has no slab in use. The memory is actually freed once
+   * both this thread and the hash workers have run a garbage collection.
    */
   static dropUnused(): void {
     for (const pool of SlabPool.#allocated) if (pool.#free.length === pool.#slabs) pool.#drop()
   }
 
   /**
-   * Waits until a slab is free, in the order of the calls. The pool's size provides the
-   * back-pressure.
+   * Takes a slab from the pool, waiting in FIFO order if none is free. The fixed size of the pool
+   * provides backpressure.
    *
    * @throws CANCELLED if the pool is closed
    */
@@ -71,7 +76,10 @@ export class SlabPool {
     })
   }
 
-  /** Waiting calls fail with CANCELLED. Slabs in use stay valid. */
+  /**
+   * Closes the pool. Pending `acquire` calls fail with CANCELLED, and slabs that are in use remain
+   * valid.
+   */
   close(): void {
     this.#closed = true
     this.#drop()
@@ -79,8 +87,9 @@ export class SlabPool {
   }
 
   /**
-   * All slabs are one buffer. The C library maps a buffer of 32 MiB by itself, so only the pages that were written
-   * take memory, and all of them return to the system when it is freed.
+   * Allocates all slabs as a single buffer. The C library gives a 32 MiB buffer its own memory
+   * mapping, so only the pages that have been written use memory, and all of them return to the
+   * operating system when the buffer is freed.
    */
   #allocate(): void {
     const memory = new SharedArrayBuffer(this.#slabs * this.#slabBytes)

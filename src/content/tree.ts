@@ -1,4 +1,4 @@
-/** Lists all blocks of a tree, for pinning, reference counting and verifying. */
+/** Enumerates all blocks of a tree, for pinning, reference counting and verification. */
 import { LRUCache } from 'lru-cache'
 import type { CID } from 'multiformats/cid'
 import type { AbortOptions } from '../base/index.js'
@@ -27,39 +27,45 @@ import { directoryChild, mismatch, rootInfo, SiblingOrder } from './walk.js'
 import { checkNesting } from './walk-folder.js'
 
 export interface TreeBlock {
-  /** A view on its manifest. Copy it to keep it for longer. */
+  /**
+   * The block's digest. It is a view of the parent manifest, so copy it before keeping it
+   * long-term.
+   */
   digest: Digest
   kind: ChunkKind
-  /** Length of the chunk, or of the encoded manifest. */
+  /** Length, in bytes, of the chunk or of the encoded manifest. */
   sizeBytes: number
-  /** Where a chunk begins in its file. Absent if it is a file by itself. */
+  /**
+   * Offset of a chunk within its file. Absent for manifests, and for a chunk that is a whole file
+   * without a manifest.
+   */
   offset?: number
 }
 
 export interface TreeOptions extends AbortOptions {
   /**
-   * Asked before each manifest is loaded. If it returns true, the manifest and everything below it
-   * are skipped. Use it to visit blocks that several roots share only once. Without it, a block is
-   * returned as often as it is referenced.
+   * Called before each manifest is loaded. If it returns true, the manifest and everything below it
+   * are skipped. Use it to visit blocks shared by several roots only once. Without it, a block is
+   * yielded once per reference.
    */
   skip?(digest: Digest): boolean
   /**
-   * Called for each manifest that can't be loaded or is malformed. The rest of the tree is still
-   * visited.
+   * Called for each manifest that is malformed or can't be loaded. The walk then continues with the
+   * rest of the tree.
    * @default the walk rejects with the error
    */
   onUnreadable?(digest: Digest, error: unknown): void
 }
 
-/** Largest number of manifests that a walk remembers. */
+/** Maximum number of visited manifests that `eachOnce` remembers. */
 const SEEN_MAX = 100_000
 
 /**
- * A `skip` with which a walk reads each manifest once. Use it for content from strangers: a small tree can refer to a
- * few manifests 10^15 times.
+ * Returns a `skip` callback that makes a walk read each manifest only once. Use it for data from
+ * untrusted peers, because a small tree can reference the same few manifests 10^15 times.
  */
 export function eachOnce(): NonNullable<TreeOptions['skip']> {
-  // With `max`, each walk would allocate all places at its start.
+  // Use `maxSize`, because with `max` every walk would preallocate the whole cache.
   const seen = new LRUCache<string, true>({ maxSize: SEEN_MAX, sizeCalculation: () => 1 })
   return (digest) => {
     const key = digestKey(digest)
@@ -72,17 +78,20 @@ export function eachOnce(): NonNullable<TreeOptions['skip']> {
 interface Frame {
   node: Manifest
   next: number
-  /** For nodes of a file: where the next child begins in it. */
+  /** File offset at which the next child starts. Used only for file nodes. */
   offset: number
-  /** Length of the encoded node. */
+  /** Length of the encoded node, in bytes. */
   bytes: number
-  /** For nodes of a file: what the lengths of its children are checked against. */
+  /**
+   * The position that the lengths of the node's children are validated against. Set only for file
+   * nodes.
+   */
   position?: FilePosition | undefined
-  /** For nodes of a directory: one object for all nodes of the same directory. */
+  /** The order checker shared by all nodes of the same directory. Set only for directory nodes. */
   order?: SiblingOrder
 }
 
-/** A child to visit, and a check of its manifest. */
+/** A child manifest to visit next, with the function that validates it once it is loaded. */
 interface Descent {
   digest: Digest
   offset?: number
@@ -90,9 +99,10 @@ interface Descent {
 }
 
 /**
- * Returns all manifests and chunks of a tree, including those of subdirectories. Each manifest
- * comes before what is below it. Symlinks have no blocks. One manifest for each level is in memory.
- * @throws INVALID_ARGUMENT if the content is malformed, and errors of `load`
+ * Yields all manifests and chunks of a tree, including those of subdirectories. Each manifest is
+ * yielded before its descendants, and symlinks have no blocks. Only one manifest per level is held
+ * in memory.
+ * @throws INVALID_ARGUMENT if the tree is malformed, or any error from `load`
  */
 export async function* treeBlocks(
   cid: CID,
@@ -173,7 +183,7 @@ async function enter(
   }
 }
 
-/** Checks a root, and returns the fields that its frame needs. */
+/** Validates a root manifest and returns the fields that its stack frame needs. */
 function openAsRoot(node: Manifest, cid: CID): Pick<Frame, 'position' | 'order'> {
   rootInfo(node, cid)
   return isFileNode(node) ? { position: positionOf(node) } : { order: new SiblingOrder() }

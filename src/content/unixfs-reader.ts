@@ -1,4 +1,4 @@
-/** Reads files and folders of IPFS (UnixFS) from their blocks. The writer is in `unixfs.ts`. */
+/** Reads IPFS (UnixFS) files and folders from their blocks. The writer is in `unixfs.ts`. */
 import { decode, type PBLink } from '@ipld/dag-pb'
 import { UnixFS } from 'ipfs-unixfs'
 import type { CID } from 'multiformats/cid'
@@ -7,24 +7,33 @@ import { CODEC_RAW } from './cid.js'
 import { nameOfBytes } from './names.js'
 import { CODEC_DAG_PB } from './unixfs.js'
 
-/** Returns the bytes of a block. They are verified already. */
+/** A function that loads a block and returns its bytes, already verified against the CID. */
 export type LoadBlock = (cid: CID) => Promise<Uint8Array>
 
 export interface UnixfsEntry {
   cid: CID
   kind: 'file' | 'directory' | 'symlink'
-  /** Of a folder: about the size of everything in it, as its author says. */
+  /**
+   * Size of the file in bytes. For a folder, this is the approximate total size of its contents, as
+   * claimed by its author.
+   */
   sizeBytes: number
-  /** Of a symlink. */
+  /** The target of a symlink, or an empty string for other kinds. */
   target: string
 }
 
-/** Blocks that are loaded while the one before them is in use. */
+/** Number of blocks to prefetch while the current one is being processed. */
 const BLOCKS_AHEAD = 8
-/** A file of an exabyte has 7 levels. More would only use memory. */
+/**
+ * Maximum depth of a UnixFS tree. A one-exabyte file needs only 7 levels, so deeper trees would
+ * just waste memory.
+ */
 const LEVELS_MAX = 16
 
-/** @throws FAILED_PRECONDITION if the block is not a file, a folder or a symlink */
+/**
+ * Loads a UnixFS root block and returns its kind, size and symlink target.
+ * @throws FAILED_PRECONDITION if the block is not a file, folder or symlink
+ */
 export async function openUnixfs(cid: CID, load: LoadBlock): Promise<UnixfsEntry> {
   return describe(cid, await load(cid))
 }
@@ -44,9 +53,10 @@ function describe(cid: CID, bytes: Uint8Array): UnixfsEntry {
 }
 
 /**
- * Lists a folder. Large folders of IPFS are trees of blocks (HAMT), in which names have a prefix.
+ * Yields the entries of a UnixFS folder. IPFS shards large folders into a tree of blocks (a HAMT),
+ * where each name has a prefix that is stripped here.
  *
- * @throws FAILED_PRECONDITION if it is not a folder, or a block is malformed
+ * @throws FAILED_PRECONDITION if the CID is not a folder or a block is malformed
  */
 export async function* unixfsEntries(
   cid: CID,
@@ -76,9 +86,11 @@ async function* folderLinks(
 }
 
 /**
- * Reads a file from `offset`, at most `length` bytes. Loads only the blocks that are needed.
+ * Reads up to `length` bytes of a UnixFS file, starting at `offset`. Only the blocks needed for
+ * that range are loaded.
  *
- * @throws FAILED_PRECONDITION if it is not a file, or a block is malformed or contradicts its parent
+ * @throws FAILED_PRECONDITION if the CID is not a file, or a block is malformed or contradicts its
+ *   parent
  */
 export async function* readUnixfs(
   cid: CID,
@@ -133,7 +145,10 @@ async function* readBelow(
   }
 }
 
-/** Loads the next parts while the caller works on one. Keeps their order. */
+/**
+ * Yields each part with its bytes, in order, prefetching the following parts while the caller
+ * processes the current one.
+ */
 async function* loadAhead<T>(
   parts: readonly T[],
   load: (part: T) => Promise<Uint8Array>,
@@ -145,7 +160,7 @@ async function* loadAhead<T>(
     while (next < parts.length && started.length < blocksAhead) {
       const part = parts[next++]!
       const bytes = load(part)
-      // The error is thrown when the part's turn comes.
+      // Avoid an unhandled rejection. The error is thrown when the iteration reaches this part.
       bytes.catch(() => {})
       started.push({ part, bytes })
     }

@@ -1,6 +1,6 @@
 /**
- * Files and folders as IPFS describes them (UnixFS): trees of small nodes above the chunks, which have the same CIDs
- * there. So no chunk is stored twice.
+ * Builds the IPFS (UnixFS) representation of files and folders: trees of small nodes on top of the
+ * existing chunks. The chunks have the same CIDs in IPFS, so none has to be stored twice.
  *
  * Spec: https://specs.ipfs.tech/unixfs/
  */
@@ -12,14 +12,17 @@ import { DpsError } from '../base/index.js'
 import { CODE_SHA256, cidOf, type Digest, sha256 } from './cid.js'
 import { isText } from './names.js'
 
-/** The multicodec `dag-pb`, which the nodes of UnixFS have. */
+/** The multicodec code `dag-pb`, used by UnixFS nodes. */
 export const CODEC_DAG_PB = 0x70
-/** Programs for IPFS refuse larger blocks. */
+/** Maximum size of an IPFS block, in bytes. IPFS implementations reject larger blocks. */
 const IPFS_BLOCK_BYTES_MAX = 2 * 1024 * 1024
-/** As `ipfs add` builds its trees. */
+/** Maximum number of links in a file node, matching the trees that `ipfs add` builds. */
 const LINKS_MAX = 174
 
-/** An empty file is a raw block without bytes, as `ipfs add --cid-version 1` makes it. No store has this chunk. */
+/**
+ * Checks whether `cid` is the empty raw block, which is how `ipfs add --cid-version 1` represents
+ * an empty file. That block is never stored.
+ */
 export function isEmptyBlock(cid: CID): boolean {
   return cid.equals(emptyBlockCid())
 }
@@ -36,19 +39,20 @@ export interface UnixfsBlock {
   bytes: Uint8Array
 }
 
-/** A part of a tree. */
+/** A reference to a UnixFS subtree, with its sizes. */
 export interface UnixfsLink {
   cid: CID
-  /** Bytes of the file below. */
+  /** Number of file bytes in the subtree. */
   sizeBytes: number
-  /** Bytes of all blocks below. */
+  /** Total size, in bytes, of all blocks in the subtree. */
   treeBytes: number
 }
 
 type Save = (block: UnixfsBlock) => Promise<void>
 
 /**
- * Builds the tree of a file. A file with one chunk needs none: it is the chunk.
+ * Builds the UnixFS tree of a file and returns a link to its root. A single-chunk file needs no
+ * tree, because the chunk itself is the root.
  *
  * @throws FAILED_PRECONDITION if a chunk is too large for IPFS
  */
@@ -56,7 +60,7 @@ export async function unixfsFile(
   chunks: AsyncIterable<{ digest: Digest; sizeBytes: number }>,
   save: Save,
 ): Promise<UnixfsLink> {
-  /** Links that have no node above them yet, by their height. */
+  /** Links that have no parent node yet, indexed by height. */
   const open: UnixfsLink[][] = []
   // A full node is closed only when another link follows, so that the last one can become the root.
   const push = async (height: number, link: UnixfsLink): Promise<void> => {
@@ -96,9 +100,9 @@ function fileNode(children: readonly UnixfsLink[], save: Save): Promise<UnixfsLi
 }
 
 /**
- * Builds the node of a folder. It is always one block, and never a HAMT.
+ * Builds the UnixFS node of a folder. The result is always a single block, never a HAMT.
  *
- * @throws FAILED_PRECONDITION if a name is not UTF-8, or if the block would be larger than 2 MiB
+ * @throws FAILED_PRECONDITION if a name is not valid UTF-8, or if the block would exceed 2 MiB
  */
 export function unixfsFolder(
   entries: readonly (UnixfsLink & { name: string })[],
@@ -116,6 +120,7 @@ export function unixfsFolder(
   return saveNode(new UnixFS({ type: 'directory' }), links, entries, save)
 }
 
+/** Builds and saves the UnixFS node of a symlink, and returns a link to it. */
 export function unixfsSymlink(target: string, save: Save): Promise<UnixfsLink> {
   const data = new TextEncoder().encode(target)
   return saveNode(new UnixFS({ type: 'symlink', data }), [], [], save)

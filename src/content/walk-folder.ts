@@ -1,4 +1,4 @@
-/** Walks a directory with everything below it. All limits for nested directories are here. */
+/** Walks a directory recursively. All limits on nested directories are defined here. */
 import { LRUCache } from 'lru-cache'
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, DpsError } from '../base/index.js'
@@ -6,65 +6,83 @@ import { digestKey, digestOf } from './cid.js'
 import type { DirectoryEntry, LoadManifest } from './manifest.js'
 import { directoryEntries, openRoot, type RootInfo } from './walk.js'
 
-/** Deeper than any path that Linux can open at once (PATH_MAX is 4,096 bytes). */
+/**
+ * Maximum nesting depth of directories. It exceeds the depth of any path that Linux can open in one
+ * call (PATH_MAX is 4,096 bytes).
+ */
 const DEPTH_MAX = 2048
 /**
- * A walk keeps the manifests between the root and the current one in memory. Usually they are few
- * and small, but an attacker could nest 2,048 of 2 MiB each.
+ * Maximum total size, in bytes, of the manifests that a walk holds in memory, which are those on
+ * the path from the root. They are usually few and small, but an attacker could nest 2,048
+ * manifests of 2 MiB each.
  */
 const HELD_BYTES_MAX = 32 * 1024 * 1024
 /**
- * A directory is stored once however often it is referenced, so 5 KB can describe 2^60 entries, and
- * writing them to disk would never end. So entries are counted as often as they would be written.
+ * Default limit on the number of entries in a walk. A directory is stored once no matter how often
+ * it is referenced, so 5 KB can describe 2^60 entries, and writing them to disk would never finish.
+ * Entries are therefore counted as many times as they would be written.
  */
 const ENTRIES_MAX = 10_000_000
-/** Largest number of finished directories that are remembered, so that none is walked twice. */
+/**
+ * Maximum number of finished directories that a walk remembers in order to avoid walking them
+ * again.
+ */
 const FINISHED_MAX = 100_000
 
 /**
- * @param heldBytes length of the manifests from the root to the current one
- * @throws INVALID_ARGUMENT
+ * Enforces the limits on nesting depth and memory use during a walk.
+ * @param heldBytes the total size of the manifests on the path from the root to the current one
+ * @throws INVALID_ARGUMENT if either limit is exceeded
  */
 export function checkNesting(depth: number, heldBytes: number): void {
   if (depth <= DEPTH_MAX && heldBytes <= HELD_BYTES_MAX) return
-  // Exit code 1: the content is wrong, not what the user typed.
+  // Use exit code 1 rather than 2, because the data is invalid, not the command line.
   const exitCode = 1
   throw new DpsError('INVALID_ARGUMENT', 'directories are nested too deep', { exitCode })
 }
 
 export interface WalkFolderOptions extends AbortOptions {
-  /** Largest number of entries, counted as often as they occur. @default 10 million */
+  /**
+   * Maximum number of entries. An entry that occurs several times is counted each time.
+   * @default 10 million
+   */
   maxEntries?: number
   /**
-   * True for a tree that this node has just built: nothing is checked, and directories that occur
-   * several times are walked each time. @default false
+   * Set for a tree that this node has just built. The walk then skips its checks and limits, and
+   * walks a repeated directory every time it occurs.
+   * @default false
    */
   isTrusted?: boolean
 }
 
 export interface WalkedEntry {
   entry: DirectoryEntry
-  /** Path of its directory from the root on. Empty for the entries of the root. */
+  /**
+   * Path of the containing directory, relative to the root and with a trailing slash. Empty for the
+   * root's own entries.
+   */
   folder: string
-  /** True for a directory that was walked before: its entries are not returned again. */
+  /** True for a directory that has already been walked. Its entries are not yielded again. */
   isRepeated: boolean
 }
 
 interface Frame {
   entries: AsyncGenerator<DirectoryEntry, void, undefined>
   folder: string
-  /** The directory itself; undefined for the root. */
+  /** The entry for this directory, or undefined for the root. */
   self: WalkedEntry | undefined
-  /** Number of entries before this directory. */
+  /** Number of entries that had been counted when the walk entered this directory. */
   countedBefore: number
   heldBytes: number
 }
 
 /**
- * Returns all entries below a directory. A subdirectory comes after everything that is in it.
+ * Yields all entries below a directory in post-order, so each subdirectory comes after its
+ * contents.
  *
- * @throws INVALID_ARGUMENT for a file and for directories nested too deep, RESOURCE_EXHAUSTED for
- * too many entries, DATA_LOSS when a directory claims another kind or size for a subdirectory
+ * @throws INVALID_ARGUMENT if the CID is a file or directories are nested too deeply,
+ *   RESOURCE_EXHAUSTED if there are too many entries, DATA_LOSS if a subdirectory's kind or size
+ *   differs from what its parent declares
  */
 export async function* walkFolder(
   cid: CID,
@@ -73,7 +91,7 @@ export async function* walkFolder(
 ): AsyncGenerator<WalkedEntry, void, undefined> {
   const { signal, isTrusted = false, maxEntries } = options
   const entriesMax = isTrusted ? Number.POSITIVE_INFINITY : maxEntries || ENTRIES_MAX
-  /** Number of entries below each finished directory, by digest. */
+  /** Number of entries below each finished directory, keyed by digest. */
   const finished = new LRUCache<string, number>({ maxSize: FINISHED_MAX, sizeCalculation: () => 1 })
   const stack: Frame[] = []
   let counted = 0
@@ -123,7 +141,11 @@ export async function* walkFolder(
   }
 }
 
-/** Like `openRoot`, for an entry of a directory. @throws DATA_LOSS if its kind or size differs from the entry's */
+/**
+ * Returns the properties of the file or directory that an entry refers to, as `openRoot` does, and
+ * checks them against the entry.
+ * @throws DATA_LOSS if the kind or size doesn't match
+ */
 export async function openEntry(
   entry: DirectoryEntry & { cid: CID },
   load: LoadManifest,

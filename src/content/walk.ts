@@ -1,8 +1,8 @@
 /**
  * Reads the properties of files and directories, and the entries of directories, from their
- * manifests. Only one manifest for each level is in memory. Each child is checked against its
- * parent: level, counts, names. If they disagree, the content is rejected with INVALID_ARGUMENT,
- * even if each manifest is valid by itself.
+ * manifests. Only one manifest per level is held in memory. Each child's level, counts and names
+ * are checked against its parent. On a mismatch, the tree is rejected with INVALID_ARGUMENT, even
+ * if every manifest is valid on its own.
  */
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, DpsError } from '../base/index.js'
@@ -23,11 +23,14 @@ export interface FileInfo {
   kind: 'file'
   sizeBytes: number
   chunks: number
-  /** sha2-256 of the whole content; undefined for a composed file. */
+  /** The sha2-256 of the entire file. Undefined for a composed file. */
   sha256?: Digest
-  /** Absent for an empty file and for a raw CID. */
+  /**
+   * The parameters that the file was chunked with. Absent for an empty file, a composed file and a
+   * raw CID.
+   */
   chunking?: Chunking
-  /** Levels of index manifests above the leaf manifests. */
+  /** Number of levels of index manifests above the leaf manifests. */
   depth: number
 }
 
@@ -41,14 +44,17 @@ export interface DirectoryInfo {
 export type RootInfo = FileInfo | DirectoryInfo
 
 export interface RootOptions extends AbortOptions {
-  /** Length of the chunk of a raw CID, if known. Otherwise the chunk is loaded to find out. */
+  /**
+   * Size of the file in bytes, if its CID is a raw chunk and the size is known. Otherwise the chunk
+   * is loaded to determine it.
+   */
   rawSizeBytes?: number
 }
 
 /**
- * Returns the properties of a file or directory. Loads one manifest.
+ * Returns the properties of a file or directory, loading only its root.
  *
- * @throws INVALID_ARGUMENT if the manifest is malformed or is not a root, and the errors of `load`
+ * @throws INVALID_ARGUMENT if the manifest is malformed or is not a root, or any error from `load`
  */
 export async function openRoot(
   cid: CID,
@@ -67,7 +73,11 @@ async function rawSize(cid: CID, load: LoadManifest, options: RootOptions): Prom
   return options.rawSizeBytes ?? (await load(cid, { signal: options.signal })).length
 }
 
-/** Like {@link openRoot}, for a decoded manifest. @throws INVALID_ARGUMENT if it is not a root */
+/**
+ * Returns the properties of a file or directory from its already decoded root manifest. See
+ * {@link openRoot}.
+ * @throws INVALID_ARGUMENT if the manifest is not a root
+ */
 export function rootInfo(node: Manifest, cid: CID): RootInfo {
   switch (node.type) {
     case 'directory-leaf':
@@ -83,6 +93,9 @@ export function rootInfo(node: Manifest, cid: CID): RootInfo {
   }
 }
 
+/**
+ * Creates the INVALID_ARGUMENT error for a CID that refers to an inner manifest instead of a root.
+ */
 export function notRoot(cid: CID): DpsError {
   return new DpsError(
     'INVALID_ARGUMENT',
@@ -92,18 +105,18 @@ export function notRoot(cid: CID): DpsError {
 }
 
 export interface EntriesOptions extends AbortOptions {
-  /** Returns only entries after this name. */
+  /** Restricts the listing to names that sort after this one. */
   after?: string
   /**
-   * Returns only entries from this name on. Manifests that contain only smaller names are not
-   * loaded.
+   * Restricts the listing to this name and those that sort after it. Manifests that contain only
+   * earlier names are not loaded.
    */
   from?: string
 }
 
 /**
- * Returns a directory's direct entries, in the byte order of their names.
- * @throws INVALID_ARGUMENT for a file
+ * Yields the direct entries of a directory, in the byte order of their names.
+ * @throws INVALID_ARGUMENT if the CID refers to a file
  */
 export async function* directoryEntries(
   cid: CID,
@@ -133,7 +146,7 @@ export async function* directoryEntries(
       stack.pop()
       continue
     }
-    // All entries below this child come before the first name of the next one.
+    // Every entry below this child sorts before the next child's first name.
     const behind = node.children[index + 1]
     if (behind !== undefined && !isWanted(behind.firstName)) {
       order.skip()
@@ -160,6 +173,11 @@ function directoryRoot(manifest: Manifest | undefined, cid: CID): DirectoryNode 
   throw new DpsError('INVALID_ARGUMENT', `${formatCid(cid)} is a file, not a directory`)
 }
 
+/**
+ * Checks that a child manifest of a directory has the level, entry count, first name and size that
+ * its parent declares, and returns it.
+ * @throws INVALID_ARGUMENT on a mismatch
+ */
 export function directoryChild(
   child: Manifest,
   parent: DirectoryNode,
@@ -182,12 +200,17 @@ export function directoryChild(
 }
 
 /**
- * Compares neighbouring nodes of a directory: the names must ascend, and each node must be as full
- * as possible.
+ * Validates adjacent nodes of a directory against each other: names must be in ascending order, and
+ * every node except the last must be as full as possible.
  */
 export class SiblingOrder {
   readonly #before = new Map<number, { items: number; bytes: number; lastName: string }>()
 
+  /**
+   * Checks `node` against the previous node of its level, and against `behind`, the next child of
+   * its parent.
+   * @throws INVALID_ARGUMENT if names are out of order or the previous node was not full
+   */
   check(node: DirectoryNode, behind: DirectoryChild | undefined): void {
     const last = lastNameOf(node)
     if (behind !== undefined && compareNames(last, behind.firstName) >= 0) {
@@ -208,7 +231,7 @@ export class SiblingOrder {
     this.#before.set(node.level, { items, bytes: itemsBytes(node), lastName: last })
   }
 
-  /** Call this when a node was skipped. The next node then has no neighbour to compare with. */
+  /** Records that a node was skipped, so that the next node is not compared with a predecessor. */
   skip(): void {
     this.#before.clear()
   }
@@ -219,8 +242,8 @@ function firstNameOf(node: DirectoryNode): string {
 }
 
 /**
- * The last name that the node itself contains: the name of its last entry, or the first name of its
- * last child.
+ * Returns the last name stored in the node itself: the name of its last entry, or the first name of
+ * its last child.
  */
 function lastNameOf(node: DirectoryNode): string {
   return node.type === 'directory-leaf'
@@ -228,7 +251,8 @@ function lastNameOf(node: DirectoryNode): string {
     : node.children.at(-1)!.firstName
 }
 
+/** Creates the INVALID_ARGUMENT error for a manifest that contradicts its parent. */
 export function mismatch(what: string): DpsError {
-  // Exit code 1: see `decodeManifest`.
+  // Use exit code 1 rather than 2, because the data is invalid, not the command line.
   return new DpsError('INVALID_ARGUMENT', `${what} does not match its parent`, { exitCode: 1 })
 }

@@ -1,6 +1,6 @@
 /**
- * The frames with which unary calls of our own client share one connection. See docs/internals/formats.md,
- * "Shared connections".
+ * Frame format that multiplexes the unary calls of our own client over one connection. See
+ * docs/internals/formats.md, "Shared connections".
  *
  * ```
  * u32 body length │ u8 kind │ u32 call id │ body
@@ -8,20 +8,22 @@
  */
 import { DpsError } from '../base/index.js'
 
-/** First bytes of such a connection. No HTTP request begins like this. */
+/** Preface that opens a multiplexed connection. It is not a valid start of any HTTP request. */
 export const CALLS_PREFACE = Buffer.from('DPS-CALLS/2\r\n')
 
 /**
- * Bodies of the frames:
+ * Frame kinds. The body of each kind is:
  * - hello: the token
  * - call: see {@link callHead}
  * - cancel: empty
- * - answer: the message
- * - failure: Connect's error as JSON; with call id 0 it says why the connection ends
+ * - answer: the response message
+ * - failure: a Connect error as JSON; with call id 0, the reason why the connection is being closed
  * - goodbye: empty; the server accepts no new calls on this connection
- * - acceptStale: empty; the following calls that only read may be answered without a quorum
- * - stale: a time in ISO 8601; precedes such an answer, in which later changes may be missing
- * - arriving: empty; the server is receiving a frame that takes long, or a call is waiting for room
+ * - acceptStale: empty; later read-only calls may be served without a quorum
+ * - stale: an ISO 8601 time; precedes a stale response, which may be missing changes made after
+ *   that time
+ * - arriving: empty; a heartbeat while the server is receiving a slow frame or a call is waiting
+ *   for capacity
  */
 export const KIND = {
   hello: 1,
@@ -35,17 +37,25 @@ export const KIND = {
   arriving: 9,
 } as const
 
-/** Largest number of running calls on one connection. Further calls wait in the client. */
+/**
+ * Maximum number of concurrent calls on one connection. Additional calls are queued in the client.
+ */
 export const CALLS_MAX = 1024
-/** Largest size of a request message: 4 MiB that are written to a file, and a little more for its other fields. */
+/**
+ * Maximum size, in bytes, of a request message: a 4 MiB file write plus some headroom for the other
+ * fields.
+ */
 export const CALL_BYTES_MAX = 4 * 1024 * 1024 + 64 * 1024
 
 const FRAME_HEAD_BYTES = 9
 const CALL_HEAD_BYTES = 7
-/** From this size on, copying a piece costs more than a write of its own. */
+/**
+ * Size at which a buffer is written separately, because copying it would cost more than an extra
+ * write.
+ */
 const LARGE_PIECE_BYTES = 64 * 1024
 
-/** Where frames are written to: a socket, or a substitute in tests. */
+/** Destination for frames: a socket, or a test double. */
 export interface FrameSink {
   readonly writable: boolean
   write(bytes: Uint8Array, onWritten?: () => void): boolean
@@ -53,11 +63,15 @@ export interface FrameSink {
 
 export interface CallFrameWriterInit {
   onFlushed?(): void
-  /** Called when the sink doesn't need a large piece of a body any more. */
+  /**
+   * Called when the sink has finished with a large body buffer, so that the buffer can be reused.
+   */
   onWritten?(piece: Uint8Array): void
 }
 
-/** Writes frames. All small frames of one event-loop turn are sent with one write. */
+/**
+ * Writes frames to a sink, coalescing all small frames of one event loop tick into a single write.
+ */
 export class CallFrameWriter {
   readonly #sink: FrameSink
   readonly #init: CallFrameWriterInit
@@ -70,10 +84,11 @@ export class CallFrameWriter {
   }
 
   /**
-   * Queues a frame. The pieces of its body are not copied here, so they must not change until they are written.
+   * Queues a frame. The body buffers are not copied, so the caller must not modify them until they
+   * have been written.
    *
    * @param kind one of {@link KIND}
-   * @param id of the call: an unsigned 32-bit number
+   * @param id the call id, an unsigned 32-bit integer
    */
   write(kind: number, id: number, ...body: readonly Uint8Array[]): void {
     let length = 0
@@ -87,7 +102,7 @@ export class CallFrameWriter {
     this.#bytes += FRAME_HEAD_BYTES + length
   }
 
-  /** Writes the queued frames now. They are dropped if the sink is not writable any more. */
+  /** Writes the queued frames immediately, or drops them if the sink is no longer writable. */
   flush(): void {
     if (this.#bytes === 0) return
     const pieces = this.#pieces
@@ -111,18 +126,26 @@ function flush(writer: CallFrameWriter): void {
 }
 
 export interface CallFrameReaderInit {
-  /** Read again for each frame, so that it may change. */
+  /**
+   * Maximum size, in bytes, of a frame body. It is read for every frame, so it may change between
+   * frames.
+   */
   readonly bodyBytesMax: number
-  /** `body` may be a part of the piece that was pushed. The reader never changes it. */
+  /**
+   * Called for each complete frame. `body` may be a view of the pushed buffer; the reader never
+   * modifies it.
+   */
   onFrame(kind: number, id: number, body: Buffer): void
-  /** Called for a frame whose body is too large and therefore skipped. */
+  /** Called when a frame is skipped because its body exceeds the size limit. */
   onTooLarge(kind: number, id: number): void
 }
 
-/** Splits the data from a socket into frames. Keeps at most one incomplete frame. */
+/** Splits a socket's byte stream into frames. Buffers at most one incomplete frame. */
 export class CallFrameReader {
   readonly #init: CallFrameReaderInit
-  /** Room for the incomplete frame, or only for its head while its size is unknown. */
+  /**
+   * Buffer for the incomplete frame, or only for its header while the frame size is still unknown.
+   */
   #held: Buffer | undefined
   #heldBytes = 0
   #neededBytes = FRAME_HEAD_BYTES
@@ -132,20 +155,20 @@ export class CallFrameReader {
     this.#init = init
   }
 
-  /** Whether part of a frame has arrived. */
+  /** Whether the reader is in the middle of a frame. */
   get isWithin(): boolean {
     return this.#held !== undefined || this.#skipBytes > 0
   }
 
-  /** The whole size of the frame of which a part has arrived. 0 if there is none. */
+  /** Total size, in bytes, of the partially received frame, or 0 if there is none. */
   get heldFrameBytes(): number {
     return this.#held?.byteLength ?? 0
   }
 
   /**
-   * Reads a piece of data. Returns whether a frame was completed. `piece` may be overwritten
-   * after that. Throws what `onFrame` and `onTooLarge` throw; then the reader must not be used
-   * any more.
+   * Consumes a buffer of received data and returns whether it completed a frame. The caller may
+   * reuse `piece` afterwards. Errors thrown by `onFrame` and `onTooLarge` propagate and leave the
+   * reader unusable.
    */
   push(piece: Buffer): boolean {
     let bytes = piece
@@ -161,16 +184,19 @@ export class CallFrameReader {
     return this.#readAndHold(bytes) || isCompleted
   }
 
-  /** Returns whether a frame was completed. */
+  /**
+   * Dispatches the complete frames in `bytes` and buffers the remainder. Returns whether a frame
+   * was completed.
+   */
   #readAndHold(bytes: Buffer): boolean {
     const rest = this.#read(bytes)
-    // Copied, because the caller may reuse this memory for the next read.
+    // Copy the remainder, because the caller may reuse this memory for the next read.
     this.#held = rest.byteLength === 0 ? undefined : Buffer.allocUnsafe(this.#neededBytes)
     this.#heldBytes = this.#held === undefined ? 0 : rest.copy(this.#held)
     return rest.byteLength < bytes.byteLength
   }
 
-  /** Returns the bytes after the last complete frame. */
+  /** Dispatches the complete frames in `bytes` and returns the bytes that follow the last one. */
   #read(bytes: Buffer): Buffer {
     const { onFrame, onTooLarge } = this.#init
     const end = bytes.byteLength
@@ -200,20 +226,21 @@ export class CallFrameReader {
 }
 
 export interface CallHead {
-  /** 0: the client has set none. */
+  /** Timeout of the call in milliseconds, or 0 if the client did not set one. */
   timeoutMs: number
   requestId: string
-  /** Header of W3C Trace Context. Empty: the node begins a new trace. */
+  /** W3C Trace Context header. If it is empty, the node starts a new trace. */
   traceparent: string
-  /** For example `dps.api.v1.NodeService/Status`. */
+  /** Full method name, for example `dps.api.v1.NodeService/Status`. */
   method: string
 }
 
 const TIMEOUT_MS_MAX = 0xffff_ffff
 
 /**
- * Encodes a call without its message: u32 timeout in ms (big-endian), three u8 lengths, request id, traceparent,
- * method. Each text must be Latin-1 and have at most 255 characters, which is not checked.
+ * Encodes the header of a call, which precedes its message: u32 timeout in ms (big-endian), three
+ * u8 lengths, request id, traceparent and method. Each string must be Latin-1 and at most 255
+ * characters long; this is not checked.
  */
 export function callHead({ timeoutMs, requestId, traceparent, method }: CallHead): Buffer {
   const texts = requestId + traceparent + method
@@ -226,7 +253,11 @@ export function callHead({ timeoutMs, requestId, traceparent, method }: CallHead
   return head
 }
 
-/** Decodes a call. @throws INVALID_ARGUMENT when it is shorter than its lengths say. */
+/**
+ * Decodes the body of a call frame into its header fields and its message.
+ *
+ * @throws INVALID_ARGUMENT if the body is shorter than its length fields declare
+ */
 export function readCall(body: Buffer): CallHead & { message: Buffer } {
   const idEnd = CALL_HEAD_BYTES + (body[4] ?? 0)
   const traceEnd = idEnd + (body[5] ?? 0)

@@ -1,6 +1,6 @@
 /**
- * The part of the API's protocol that client and server share: service definitions, and the
- * encoding of errors.
+ * The parts of the API protocol that client and server share: service definitions and error
+ * encoding.
  */
 import { type DescMessage, type JsonValue, type MessageShape, toJson } from '@bufbuild/protobuf'
 import { Code, ConnectError } from '@connectrpc/connect'
@@ -10,14 +10,17 @@ import { toWire } from './mapping.js'
 
 export * from '../wire/api/types.js'
 
-/** The plain type of a message. gRPC's own services have none, and keep their types. */
+/**
+ * Maps a protobuf message to its plain TypeScript type. Messages of gRPC's built-in services keep
+ * their generated types.
+ */
 export type Plain<D extends DescMessage> = MessageShape<D>['$typeName'] extends keyof ApiMessages
   ? ApiMessages[MessageShape<D>['$typeName']]
   : MessageShape<D>
 
 /**
- * Converts an error for Connect, gRPC and gRPC-Web: code and message, with reason, hint and exit code as
- * a detail.
+ * Converts an error into a `ConnectError` for Connect, gRPC and gRPC-Web. The reason, hint and exit
+ * code are attached as an error detail.
  */
 export function toConnectError(thrown: unknown): ConnectError {
   if (thrown instanceof ConnectError) return thrown
@@ -32,9 +35,13 @@ export function toConnectError(thrown: unknown): ConnectError {
   )
 }
 
+/**
+ * Converts an error received from the API back into a `DpsError`. Inverse of
+ * {@link toConnectError}.
+ */
 export function fromConnectError(thrown: unknown): DpsError {
   if (!(thrown instanceof ConnectError)) return toDpsError(thrown)
-  // One of our own errors before it was encoded, so it is still complete.
+  // The cause is our original error from before encoding, so it still has all its fields.
   if (thrown.cause instanceof DpsError) return thrown.cause
   const [info] = thrown.findDetails(ErrorInfoSchema)
   const code = thrown.code === Code.OutOfRange ? 'INVALID_ARGUMENT' : errorCodeOfGrpc(thrown.code)
@@ -46,7 +53,7 @@ export function fromConnectError(thrown: unknown): DpsError {
   })
 }
 
-/** Encodes the answer to an upload by plain HTTP, or one line of it. */
+/** Encodes the response to a plain HTTP upload, or one line of a streamed response, as JSON. */
 export function answerToJson<D extends DescMessage>(desc: D, answer: Init<Plain<D>>): JsonValue {
   const message = toWire(desc.name, answer as object) as MessageShape<D>
   return toJson(desc, message, { alwaysEmitImplicit: true })

@@ -1,25 +1,35 @@
-/** The protocols between a device and a node, see `protos/dps/device/v1/device.proto`. */
+/** Protocols between a device and a node. See `protos/dps/device/v1/device.proto`. */
 import { decodeMessage, protocolId, wireBytes } from '../base/index.js'
 import { DeviceNotice, DeviceRequest } from '../wire/device/device.js'
 
-/** The device shows its token, and the node sends notices. */
+/**
+ * Id of the control protocol, on which the device presents its token and the node sends notices.
+ */
 export const DEVICE_PROTOCOL = protocolId('device')
-/** Each stream carries one connection of the API. */
+/** Id of the protocol that tunnels the API. Each stream carries one API connection. */
 export const DEVICE_API_PROTOCOL = protocolId('device-api')
-/** Time between two notices. They are heartbeats: a device that gets none knows that the node doesn't answer. */
+/**
+ * Interval between a node's notices. They serve as heartbeats, so a device can detect an
+ * unresponsive node.
+ */
 export const NOTICE_EVERY_MS = 3_000
-/** Time between two reports of a running device. Less than the API keeps an idle connection open. */
+/**
+ * Interval between the status reports of a running device. It is shorter than the API's idle
+ * connection timeout.
+ */
 export const REPORT_EVERY_MS = 30_000
-/** Largest size of the request in which a device reports the state of its pairs. */
+/** Maximum size, in bytes, of the request in which a device reports the state of its sync pairs. */
 export const REPORT_BYTES_MAX = 16 * 1024
-/** The message of a pair is cut to this length. */
+/** Length, in characters, to which a sync pair's status message is truncated in a report. */
 export const REPORT_MESSAGE_CHARS = 200
-/** Largest number of nodes in a notice. More don't help a device to find one that answers. */
+/**
+ * Maximum number of nodes in a notice. A longer list would not help a device find a reachable node.
+ */
 export const DEVICE_NODES_MAX = 64
-/** Largest number of addresses of one node in a notice. */
+/** Maximum number of addresses per node in a notice. */
 export const DEVICE_ADDRS_MAX = 16
 
-/** The states that a device reports for a sync pair, the most urgent first. */
+/** States that a device can report for a sync pair, ordered from most to least urgent. */
 export const PAIR_STATES = [
   'asking',
   'stopped',
@@ -32,16 +42,19 @@ export const PAIR_STATES = [
 
 /** The only message that a device sends on a stream of {@link DEVICE_PROTOCOL}. */
 export interface DeviceHello {
-  /** The token of the device, or that of its invitation. */
+  /** The device's token, or the token of its invitation. */
   token: string
-  /** The cluster that the device expects. */
+  /** Id of the cluster that the device expects to reach. */
   clusterId: string
-  /** Exchanges an invitation for a token. `secretHash` is the SHA-256 of the secret that the device has chosen. */
+  /**
+   * Requests the exchange of an invitation for a token. `secretHash` is the SHA-256 of the secret
+   * that the device chose.
+   */
   join?: { secretHash: Uint8Array; name: string } | undefined
   leave?: boolean
 }
 
-/** A member of the cluster, as a device knows it. */
+/** A cluster member as seen by a device. */
 export interface KnownNode {
   peerId: string
   name: string
@@ -51,21 +64,24 @@ export interface KnownNode {
 
 const VERDICTS = ['accepted', 'unknown', 'otherCluster', 'failed'] as const
 
-/** A node's answer to a {@link DeviceHello}, and its heartbeat afterwards. */
+/**
+ * A node's response to a {@link DeviceHello}. The node then sends it periodically as a heartbeat.
+ */
 export interface NodeNotice {
-  /** `unknown`: the cluster has no such device or invitation. */
+  /** Outcome of the hello. `unknown` means that the cluster has no such device or invitation. */
   verdict: (typeof VERDICTS)[number]
-  /** The reason of a failure. */
+  /** Error message that explains a failure. */
   message: string
   clusterId: string
   hasQuorum: boolean
   isWitness: boolean
   /** The name of the device. */
   name: string
-  /** Empty if they have not changed. */
+  /** The members of the cluster. Empty if the list has not changed since the previous notice. */
   nodes: KnownNode[]
 }
 
+/** Encodes a device's hello message as protobuf. */
 export function encodeHello({ join, ...hello }: DeviceHello): Uint8Array {
   return DeviceRequest.encode({
     ...hello,
@@ -73,16 +89,25 @@ export function encodeHello({ join, ...hello }: DeviceHello): Uint8Array {
   })
 }
 
-/** @throws INVALID_ARGUMENT if the bytes are malformed */
+/**
+ * Decodes a device's hello message.
+ *
+ * @throws INVALID_ARGUMENT if the bytes are malformed
+ */
 export function decodeHello(bytes: Uint8Array): DeviceHello {
   return decodeMessage('request of a device', () => DeviceRequest.decode(bytes))
 }
 
+/** Encodes a node's notice as protobuf. Omitted fields get their default values. */
 export function encodeNotice(notice: Partial<NodeNotice> & Pick<NodeNotice, 'verdict'>) {
   return DeviceNotice.encode({ ...notice, verdict: VERDICTS.indexOf(notice.verdict) + 1 })
 }
 
-/** An unknown verdict, as a newer node may send it, becomes `failed`. @throws INVALID_ARGUMENT if it is malformed */
+/**
+ * Decodes a node's notice. An unknown verdict, which a newer node may send, is mapped to `failed`.
+ *
+ * @throws INVALID_ARGUMENT if the bytes are malformed
+ */
 export function decodeNotice(bytes: Uint8Array): NodeNotice {
   const limits = { nodes: DEVICE_NODES_MAX, nodes$: { addrs: DEVICE_ADDRS_MAX } }
   const notice = decodeMessage('notice of a node', () => DeviceNotice.decode(bytes, { limits }))

@@ -1,20 +1,32 @@
-/** The body of an upload by sync or `put`: the parts of a file, each with a head. docs/internals/formats.md describes it. */
+/**
+ * Body format of uploads by sync and `put`: a sequence of file parts, each with a header. See
+ * docs/internals/formats.md.
+ */
 import { DpsError } from '../base/index.js'
 
-/** A part of the body of `putParts` and `uploadChange`. */
+/** One part of the request body of `putParts` and `uploadChange`. */
 export type UploadPart =
-  /** New bytes. */
+  /** New file data. */
   | Uint8Array
-  /** A range of the version that is replaced, in bytes. */
+  /** A byte range to reuse from the version that is being replaced. */
   | { offset: number; length: number }
-  /** A chunk of the draft, by its index in the answer of `ListDraft`. */
+  /** A chunk to reuse from the draft, identified by its index in the `ListDraft` response. */
   | { kept: number }
-  /** Says that the sender has cut a chunk of this size from the next bytes, so that the node need not cut them again. */
+  /**
+   * Announces that the next bytes form a chunk of this size, so that the node does not have to
+   * chunk them again.
+   */
   | { chunkBytes: number }
 
-/** While an upload with a draft runs, each side sends something at least this often, if only an empty part or line. */
+/**
+ * Heartbeat interval of an upload with a draft. Each side sends data, or an empty part or line, at
+ * least this often.
+ */
 export const UPLOAD_HEARTBEAT_MS = 15_000
-/** Each side gives up such an upload if nothing arrives for this long. */
+/**
+ * Idle timeout of an upload with a draft. Either side aborts the upload if it receives nothing for
+ * this long.
+ */
 export const UPLOAD_SILENCE_MS = 60_000
 
 const HEAD_BYTES = 17
@@ -23,14 +35,15 @@ const RANGE = 2
 const KEPT = 3
 const CUT = 4
 
-/** The encoding of an empty part. */
+/** An encoded empty part, which is sent as a heartbeat. */
 export const HEARTBEAT_PART = headOf(BYTES, 0, 0)
 
 /**
- * Encodes each part as u8 kind, u64 length and u64 offset (big-endian). New bytes follow their head. So the next
- * piece is at hand after a head with bytes, and {@link HEARTBEAT_PART} can be sent whenever one is late.
+ * Encodes each part as a header of u8 kind, u64 length and u64 offset (big-endian), followed by the
+ * data if the part has new bytes. The data is always available immediately after its header, so a
+ * caller can safely insert {@link HEARTBEAT_PART} whenever the next buffer is delayed.
  *
- * @throws INVALID_ARGUMENT for a range whose numbers are negative or not whole
+ * @throws INVALID_ARGUMENT if the offset or length of a range is negative or not an integer
  */
 export async function* encodeParts(parts: AsyncIterable<UploadPart>): AsyncGenerator<Uint8Array> {
   for await (const part of parts) {
@@ -52,9 +65,10 @@ function headOf(kind: number, length: number, offset: number): Uint8Array {
 }
 
 /**
- * The reverse of {@link encodeParts}. Yields new bytes as they arrive, without copying them. Leaves out empty parts.
+ * Decodes the output of {@link encodeParts}. Yields new file data as it arrives, without copying
+ * it, and skips empty parts.
  *
- * @throws INVALID_ARGUMENT if a part is malformed or cut off
+ * @throws INVALID_ARGUMENT if a part is malformed or truncated
  */
 export async function* decodeParts(body: AsyncIterable<Uint8Array>): AsyncGenerator<UploadPart> {
   const head = Buffer.alloc(HEAD_BYTES)

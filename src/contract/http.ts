@@ -1,32 +1,43 @@
-/** Headers and JSON errors of the plain HTTP routes, for client and server. */
+/** Header names and JSON error format of the plain HTTP routes, shared by client and server. */
 import { DpsError, ERROR_CODES, errorReasonOf, isErrorCode } from '../base/index.js'
 
-/** Id of a request. It appears in every log line about the request, on all nodes. */
+/**
+ * Header that carries the request id, which appears in every log line about the request on all
+ * nodes.
+ */
 export const REQUEST_ID_HEADER = 'x-request-id'
 /**
- * Clients that can read the {@link ERROR_TRAILER} send this header with the value `accept`. If
- * their download fails midway, it ends with the reason. For other clients the connection breaks,
- * because HTTP has no other way.
+ * Request header that a client sets to `accept` if it can read the {@link ERROR_TRAILER}. A
+ * download that fails midway then ends with a trailer that describes the error. For other clients
+ * the connection is aborted, because HTTP has no other way to signal the failure.
  */
 export const ACCEPT_ERROR_HEADER = 'dps-error-trailer'
-/** An {@link ErrorJson} in base64url, because header values can't contain arbitrary text. */
+/**
+ * Trailer that carries an {@link ErrorJson}. It is base64url-encoded because header values can't
+ * contain arbitrary text.
+ */
 export const ERROR_TRAILER = 'dps-error'
-/** Length of the body. Used with an error trailer, when there can be no `content-length`. */
+/** Header that carries the body length when an error trailer rules out `content-length`. */
 export const BODY_BYTES_HEADER = 'dps-content-length'
-/** Version of the entry whose file is sent. */
+/** Header that carries the version of the entry being downloaded. */
 export const VERSION_HEADER = 'dps-version'
 /**
- * Whether the client takes an answer from the node's own replica while there is no quorum: `accept` or `refuse`. Without
- * the header, routes for files and WebDAV accept it, and methods of the API refuse it.
+ * Request header that controls stale reads, which the node serves from its local replica while
+ * there is no quorum. The value is `accept` or `refuse`. By default, file routes and WebDAV accept
+ * stale reads and API methods refuse them.
  */
 export const STALE_READS_HEADER = 'dps-stale-reads'
 
 /**
- * A request header that names the user for whom a web page acts, or `-` for the owner. All tabs of a browser share one
- * cookie, so the node ignores the cookie if somebody else has logged in meanwhile.
+ * Request header that identifies the user a web page is acting for, or `-` for the owner. All tabs
+ * of a browser share one cookie, so the node ignores the cookie if a different user has logged in
+ * since.
  */
 export const EXPECTED_USER_HEADER = 'dps-expected-user'
-/** Marks such an answer. Changes after this time (ISO 8601) may be missing in it. */
+/**
+ * Response header that marks a stale read. Changes made after this time (ISO 8601) may be missing
+ * from the response.
+ */
 export const STALE_SINCE_HEADER = 'dps-stale-since'
 
 export interface ErrorJson {
@@ -37,7 +48,10 @@ export interface ErrorJson {
   exitCode?: number
 }
 
-/** Leaves out the cause, and an exit code that follows from the code. */
+/**
+ * Serializes an error as JSON. Omits the cause, and omits the exit code if it is the default for
+ * the error code.
+ */
 export function errorToJson(error: DpsError): ErrorJson {
   const { code, reason, message, hint, exitCode } = error
   const json: ErrorJson = { code, message }
@@ -60,12 +74,15 @@ export function errorFromJson(json: unknown): DpsError {
   })
 }
 
-/** Returns the value of the {@link ERROR_TRAILER}. */
+/** Encodes an error as the value of the {@link ERROR_TRAILER}. */
 export function errorToTrailer(error: DpsError): string {
   return Buffer.from(JSON.stringify(errorToJson(error))).toString('base64url')
 }
 
-/** The reverse of {@link errorToTrailer}. Returns an INTERNAL error if the trailer is malformed. */
+/**
+ * Decodes a trailer written by {@link errorToTrailer}. Returns an INTERNAL error if the trailer is
+ * malformed.
+ */
 export function errorFromTrailer(trailer: string): DpsError {
   try {
     return errorFromJson(JSON.parse(Buffer.from(trailer, 'base64url').toString()))

@@ -1,7 +1,7 @@
 /**
- * The contract of the API: the messages, headers and frames that the gateway and its clients agree on.
+ * The API contract: the messages, headers and frames that the gateway and its clients agree on.
  *
- * Non-goals: connections (gateway, client).
+ * Non-goals: connection handling (see gateway and client).
  */
 export {
   CALL_BYTES_MAX,

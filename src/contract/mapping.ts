@@ -1,6 +1,7 @@
 /**
- * Converts between messages as `@bufbuild/protobuf` has them (bigints, numbers of enums, wrappers) and as all other
- * code has them (numbers, strings, the message inside). The schema drives it, so no method needs code of its own.
+ * Converts between the `@bufbuild/protobuf` representation of messages (bigints, enum numbers,
+ * wrapper messages) and the plain representation that the rest of the code uses (numbers, strings,
+ * unwrapped messages). The conversion is driven by the schema, so no method needs its own code.
  */
 import { DpsError } from '../base/index.js'
 import {
@@ -12,12 +13,20 @@ import {
   wrapped,
 } from './schema-codec.js'
 
-/** Converts an answer. It never fails for a number: timers, means and estimates are rounded into the range of their field. */
+/**
+ * Converts a plain response to its protobuf form. Numbers never cause an error: values such as
+ * timers, averages and estimates are rounded and clamped to the range of their field.
+ */
 export function toWire(type: string, message: object = {}): ApiMessage {
   return mapped(type, wrapped(type, message), valueToWire)
 }
 
-/** Converts a request. @throws INVALID_ARGUMENT for an integer that is no exact number, and an unknown value of an enum */
+/**
+ * Converts a protobuf request to its plain form.
+ *
+ * @throws INVALID_ARGUMENT if an integer can't be represented exactly as a number, or an enum value
+ *   is unknown
+ */
 export function fromWire(type: string, message: object): ApiMessage {
   return unwrapped(type, mapped(type, message as ApiMessage, valueFromWire))
 }
@@ -54,7 +63,11 @@ function valueFromWire(field: ApiField, value: unknown): unknown {
   return field.range ? checkedInteger(field, value) : value
 }
 
-/** Returns the number that is sent for an integer or an enum. @throws INVALID_ARGUMENT */
+/**
+ * Validates the value of an integer or enum field and returns the number to send on the wire.
+ *
+ * @throws INVALID_ARGUMENT if the value is not valid for the field
+ */
 export function checkedInteger(field: ApiField, value: unknown): number {
   const number = field.values?.indexOf(value as string) ?? Number(value)
   const [min, max] = field.range ?? [0, number]
@@ -62,9 +75,10 @@ export function checkedInteger(field: ApiField, value: unknown): number {
 }
 
 /**
- * Refuses unknown names of enum values in a request, and lists the known ones. The parser of JSON doesn't list them.
+ * Rejects a JSON request that contains an unknown enum name. Unlike the JSON parser's error, this
+ * one lists the valid names.
  *
- * @throws INVALID_ARGUMENT
+ * @throws INVALID_ARGUMENT if an enum name is unknown
  */
 export function checkJsonEnums(type: string, json: unknown): void {
   for (const field of fieldsOf(type).filter(({ isMessage, values }) => isMessage || values)) {

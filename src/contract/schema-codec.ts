@@ -1,20 +1,21 @@
 /**
- * The API's methods and fields, from the short list that `scripts/api-schema.mjs` generates, and its messages in
- * protobuf's JSON. The node, its client and the web app all use this file, so it imports nothing else.
+ * Describes the API's methods and fields, based on the compact schema that `scripts/api-schema.mjs`
+ * generates, and decodes API messages from protobuf JSON. The node, its client and the web app all
+ * use this file, so it has no other dependencies.
  */
 import { ENUMS, MESSAGES, METHODS } from '../wire/api/schema.js'
 
 export type ApiMessage = Record<string, unknown>
 
 export interface Method {
-  /** For example `dps.api.v1.NodeService/Status`. */
+  /** Full method name, for example `dps.api.v1.NodeService/Status`. */
   readonly path: string
   readonly input: string
   readonly output: string
   readonly isStream: boolean
 }
 
-/** Returns the methods of a service by their names in the client. */
+/** Returns the methods of a service, keyed by the names that the client uses for them. */
 export function clientMethodsOf(service: keyof typeof METHODS): Map<string, Method> {
   return new Map(
     Object.entries(METHODS[service]).map(([localName, isStream]) => {
@@ -29,20 +30,29 @@ export function clientMethodsOf(service: keyof typeof METHODS): Map<string, Meth
 
 export interface ApiField {
   readonly name: string
-  /** The name of the group of fields of which a message has one at most. */
+  /** Name of the `oneof` group that the field belongs to, if any. */
   readonly oneof: string | undefined
   /** A scalar type, or the name of a message or an enum. */
   readonly type: string
   readonly isMessage: boolean
   readonly isList: boolean
-  /** True if TypeScript sees this field in place of its message. */
+  /**
+   * Whether the field's message is only a wrapper, which TypeScript code sees replaced by this
+   * field's value.
+   */
   readonly isWrapped: boolean
-  /** Value of a field that was not sent. */
+  /** Default value to use if the field was not sent. */
   readonly fallback: unknown
   readonly number: number
-  /** Of an integer that TypeScript has as a number. Only `int64`, the type of nanoseconds, is a bigint. */
+  /**
+   * Valid range of an integer field that TypeScript represents as a number. Only `int64`, used for
+   * nanoseconds, is a bigint.
+   */
   readonly range: readonly [min: number, max: number] | undefined
-  /** Of an enum, by their numbers: the values in TypeScript, and their names in JSON. */
+  /**
+   * TypeScript values of an enum field, indexed by enum number. `jsonValues` holds the
+   * corresponding JSON names.
+   */
   readonly values: readonly string[] | undefined
   readonly jsonValues: readonly string[] | undefined
 }
@@ -59,6 +69,10 @@ const FALLBACKS: ApiMessage = { string: '', bool: false, double: 0, int64: 0n, b
 
 const types = new Map<string, readonly ApiField[]>()
 
+/**
+ * Returns the fields of a message type, or an empty list if the type is unknown. The result is
+ * cached.
+ */
 export function fieldsOf(type: string): readonly ApiField[] {
   const known = types.get(type)
   if (known !== undefined) return known
@@ -90,23 +104,25 @@ function readField(text: string): ApiField {
   }
 }
 
+/** Converts a camelCase, PascalCase or kebab-case name to snake_case. */
 export function snakeCase(name: string): string {
   return name.replace(/-|(?<=[a-z])(?=[A-Z])/g, '_').toLowerCase()
 }
 
-/** Puts a message into its wrapper, if `type` is one. */
+/** Wraps a message if `type` is a wrapper type, and otherwise returns it unchanged. */
 export function wrapped(type: string, message: object): ApiMessage {
   const [field] = fieldsOf(type)
   return field?.isWrapped ? { [field.name]: message } : (message as ApiMessage)
 }
 
-/** Takes a message out of its wrapper, if `type` is one. */
+/** Unwraps a message if `type` is a wrapper type, and otherwise returns it unchanged. */
 export function unwrapped(type: string, message: ApiMessage): ApiMessage {
   const [field] = fieldsOf(type)
   if (!field?.isWrapped) return message
   return (message[field.name] as ApiMessage | undefined) ?? emptyOf(fieldsOf(field.type))
 }
 
+/** Creates a message in which every field has its default value. Optional fields are left unset. */
 export function emptyOf(fields: readonly ApiField[]): ApiMessage {
   const message: ApiMessage = {}
   for (const { name, oneof, isList, fallback } of fields) {
@@ -117,13 +133,20 @@ export function emptyOf(fields: readonly ApiField[]): ApiMessage {
   return message
 }
 
+/**
+ * Stores a value in a message: selects the `oneof` case, appends to a repeated field, or sets a
+ * singular field.
+ */
 export function putField(message: ApiMessage, field: ApiField, value: unknown): void {
   if (field.oneof !== undefined) message[field.oneof] = { case: field.name, value }
   else if (field.isList) (message[field.name] as unknown[]).push(value)
   else message[field.name] = value
 }
 
-/** Reads an answer. Absent fields get their defaults. Fields of a newer node are ignored, and its enum values are empty. */
+/**
+ * Decodes a response from protobuf JSON. Missing fields get their defaults. For compatibility with
+ * newer nodes, unknown fields are ignored and unknown enum values become empty strings.
+ */
 export function fromJson(type: string, json: unknown): ApiMessage {
   const fields = fieldsOf(type)
   const message = emptyOf(fields)
@@ -140,7 +163,7 @@ export function fromJson(type: string, json: unknown): ApiMessage {
 function fromJsonValue({ type, isMessage, range, values, jsonValues }: ApiField, value: string) {
   if (isMessage) return fromJson(type, value)
   if (values) return values[jsonValues!.indexOf(value)] ?? ''
-  // 64-bit integers, Infinity and NaN are strings.
+  // Protobuf JSON encodes 64-bit integers, Infinity and NaN as strings.
   if (range || type === 'double') return Number(value)
   if (type === 'int64') return BigInt(value)
   return type === 'bytes' ? Uint8Array.from(atob(value), (char) => char.charCodeAt(0)) : value

@@ -1,4 +1,7 @@
-/** A running device: its link, its reports, the parts that use them, and a port on loopback for `status` and `stop`. */
+/**
+ * The daemon of a device. It runs the connection to the cluster, the status reports, the services
+ * that use them, and a loopback port for the `status` and `stop` commands.
+ */
 import { createHash, randomBytes, randomUUID, timingSafeEqual } from 'node:crypto'
 import { once } from 'node:events'
 import { rm } from 'node:fs/promises'
@@ -11,27 +14,33 @@ import { createLog, type Log, type LogInit } from '../observability/index.js'
 import { DataDir } from '../store/index.js'
 import { DeviceLink, type DeviceLinkStatus } from './link.js'
 
-/** What a part of a running device gets. */
+/** The dependencies passed to each service that runs in the device daemon. */
 export interface DevicePartInit {
-  /** See {@link DeviceLink.client} for its errors. Its reads are linearizable. */
+  /** An API client whose reads are linearizable. See {@link DeviceLink.client} for its errors. */
   client: ApiClient
   log: Log
   dataDir: string
   /** The name of the device. */
   name: string
-  /** Sets what `device ls` and the web app show. Call it as often as you like: it is sent only if it has changed. */
+  /**
+   * Sets the sync status that `device ls` and the web app show. It can be called at any rate,
+   * because only changes are sent.
+   */
   report(pairs: readonly PairReport[]): void
 }
 
 export interface DeviceDaemonInit {
   dataDir: string
   log: Pick<LogInit, 'level' | 'format'>
-  /** See `DeviceLinkInit`. */
+  /** Additional multiaddrs for the cluster's nodes. See `DeviceLinkInit`. */
   addrs: readonly string[]
   mdns?: boolean
-  /** Of dps-node. The drive names devices that lag. */
+  /** The dps-node version to report, so that the drive can flag outdated devices. */
   version?: string
-  /** Creates the parts that start after the link, and stop before it. They must also start without a network. */
+  /**
+   * Creates the services, which start after the cluster connection and stop before it. They must be
+   * able to start without a network.
+   */
   parts(init: DevicePartInit): Part[] | Promise<Part[]>
 }
 
@@ -40,9 +49,13 @@ export interface DeviceStatus extends DeviceLinkStatus {
   pairs: readonly PairReport[]
 }
 
+/**
+ * The long-running process of a device. It holds the data directory's lock, and starts and stops
+ * the device's services in order.
+ */
 export class DeviceDaemon {
   readonly name: string
-  /** Resolves when a command has asked it to stop. */
+  /** Resolves when a command asks the daemon to stop. */
   readonly stopped: Promise<void>
   readonly #lifecycle: Lifecycle
 
@@ -53,9 +66,10 @@ export class DeviceDaemon {
   }
 
   /**
-   * Starts the device and its parts. Needs no network.
+   * Starts the daemon and its services. This works without a network connection.
    *
-   * @throws FAILED_PRECONDITION, exit 11, if another process uses the data directory; the errors of `DeviceLink.open`
+   * @throws FAILED_PRECONDITION (exit code 11) if another process is using the data directory, and
+   *   the errors of `DeviceLink.open`
    */
   static async start(init: DeviceDaemonInit): Promise<DeviceDaemon> {
     const { dataDir, addrs, mdns = false } = init
@@ -103,12 +117,19 @@ export class DeviceDaemon {
     }
   }
 
+  /**
+   * Stops the services in reverse order, closes the cluster connection and releases the data
+   * directory.
+   */
   stop(): Promise<void> {
     return this.#lifecycle.stop()
   }
 }
 
-/** Answers `GET /status` and `POST /stop`. Commands find it in `api.json`, as they find a node. */
+/**
+ * Creates the loopback server for `GET /status` and `POST /stop`. Commands discover it through
+ * `api.json`, as they do a node.
+ */
 function controlPort(
   path: string,
   instanceId: string,

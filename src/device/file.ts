@@ -1,11 +1,19 @@
-/** `device.json` makes a data directory that of a device. Only its owner can read it. */
+/**
+ * Reads and writes `device.json`, which marks a data directory as belonging to a device. Only the
+ * file's owner can read it.
+ */
 import { DpsError } from '../base/index.js'
 import { type DeviceFile, deviceFileOf } from '../client/index.js'
 import type { KnownNode } from '../contract/index.js'
 
 export type { DeviceFile }
 
-/** @throws FAILED_PRECONDITION if the directory is not that of a device, DATA_LOSS if the file and its copy are corrupt */
+/**
+ * Reads the device's token and known nodes from `device.json`.
+ *
+ * @throws FAILED_PRECONDITION if the directory doesn't belong to a device, DATA_LOSS if both the
+ *   file and its mirror are corrupt
+ */
 export function readDeviceFile(dataDir: string): DeviceFile {
   const file = deviceFileOf(dataDir)
   const { value, isCorrupt } = file.readSync()
@@ -14,12 +22,15 @@ export function readDeviceFile(dataDir: string): DeviceFile {
   throw file.corruptError('join again with a new code, after: dps-node device leave --force')
 }
 
+/** Writes `device.json` and its mirror copy. */
 export function writeDeviceFile(dataDir: string, file: DeviceFile): Promise<void> {
   return deviceFileOf(dataDir).write(`${JSON.stringify(file, null, 2)}\n`)
 }
 
 /**
- * Replaces the nodes by those that a member has named. The known ones keep their order, so a device stays with its node.
+ * Returns the nodes that a member reported (`told`), with the previously known ones first and in
+ * their existing order, so that a device keeps using the same node. Nodes that weren't reported are
+ * dropped.
  */
 export function mergeNodes(known: readonly KnownNode[], told: readonly KnownNode[]): KnownNode[] {
   const placeOf = ({ peerId }: KnownNode) => {
@@ -29,7 +40,9 @@ export function mergeNodes(known: readonly KnownNode[], told: readonly KnownNode
   return [...told].sort((a, b) => placeOf(a) - placeOf(b))
 }
 
-/** Groups multiaddrs that end with a peer id. Others are left out. */
+/**
+ * Groups multiaddrs into nodes by their trailing peer id. Addresses without a peer id are ignored.
+ */
 export function nodesAt(addrs: readonly string[]): KnownNode[] {
   const nodes = new Map<string, KnownNode>()
   for (const text of addrs) {

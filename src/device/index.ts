@@ -1,9 +1,12 @@
 /**
- * A device: a computer that uses the drive without being a member. It has a token and the addresses of the nodes, and
- * calls the API of whichever node answers, over libp2p.
+ * A device is a computer that uses the drive without being a cluster member. It has a token and the
+ * nodes' addresses, and calls the API of any reachable node over libp2p.
  *
- * Goals: a node that dies, is silent or has no quorum is replaced within seconds. No DHT, store or Raft is loaded.
- * Non-goals: repeating calls. One that was under way when its node failed may have taken effect, so its caller decides.
+ * Goals: fail over within seconds if a node dies, stops responding or loses its quorum. Load no
+ * DHT, store or Raft code.
+ *
+ * Non-goals: retrying calls. A call that was in flight when its node failed may have taken effect,
+ * so the caller decides whether to retry it.
  *
  * @example
  * const link = DeviceLink.open(dataDir)

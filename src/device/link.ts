@@ -1,4 +1,7 @@
-/** Gives API clients their connections to whichever node is best, and changes the node when it fails. */
+/**
+ * Connects a device's API clients to the best available node, and fails over to another node when
+ * necessary.
+ */
 import { DpsError, PacedWorker, systemTime, toDpsError } from '../base/index.js'
 import { ApiClient, type ApiClientInit } from '../client/index.js'
 import type { KnownNode } from '../contract/index.js'
@@ -9,11 +12,21 @@ import { findNode, rankOf } from './search.js'
 import type { NodeSession } from './session.js'
 
 export interface DeviceLinkInit {
-  /** Further multiaddrs of the nodes, each with its peer id. They are tried first. @default none */
+  /**
+   * Additional multiaddrs for the nodes, each ending with its peer id. They are tried before the
+   * known addresses.
+   * @default none
+   */
   addrs?: readonly string[]
-  /** Whether it asks the local network for its nodes while it reaches none. @default false */
+  /**
+   * Whether to search the local network with mDNS when no node is reachable.
+   * @default false
+   */
   mdns?: boolean
-  /** @default nothing is logged */
+  /**
+   * The logger for connection changes and errors.
+   * @default nothing is logged
+   */
   log?: Log
 }
 
@@ -21,26 +34,37 @@ export interface DeviceLinkStatus {
   name: string
   id: string
   clusterId: string
-  /** The name of the node in use. Null without a connection. */
+  /** The name of the connected node, or null if there is no connection. */
   node: string | null
-  /** The name of the member that passes on the connection. Null for a direct one. */
+  /** The name of the member that relays the connection, or null for a direct connection. */
   relay: string | null
   hasQuorum: boolean
-  /** Why there is no connection. Null if there is one, or none was tried yet. */
+  /**
+   * The reason that there is no connection, or null if there is one or none has been attempted yet.
+   */
   error: { code: string; message: string; hint: string } | null
 }
 
-/** An election takes a moment, so a node without a leader is not left at once. */
+/**
+ * How long to stay with a node that has lost its quorum before searching for another, because an
+ * election takes a moment.
+ */
 const NO_QUORUM_MS = 2_000
 const NO_QUORUM_MS_MAX = 30_000
-/** Time between two searches for a better node, while the current one works. */
+/** Interval between searches for a better node while the current one is working. */
 const BETTER_EVERY_MS = 5 * 60_000
-/** A node that works is left only after this long without traffic, because running calls end. */
+/**
+ * How long a working connection must be idle before switching to a better node, because switching
+ * aborts the calls in flight.
+ */
 const QUIET_MS = 10_000
 
-/** The connection of a device to its cluster. It uses one node at a time. Call `close` at the end. */
+/**
+ * A device's connection to its cluster, which uses one node at a time. Call `close` when you are
+ * done.
+ */
 export class DeviceLink {
-  /** Runs when a node has been chosen, and when its connection has ended. */
+  /** Called when a node has been selected, and when its connection ends. */
   onChange: (() => void) | undefined
   readonly #dataDir: string
   readonly #init: DeviceLinkInit
@@ -54,7 +78,7 @@ export class DeviceLink {
   #searching: Promise<NodeSession> | undefined
   #error: DpsError | undefined
   #retryMs = NO_QUORUM_MS
-  /** That of the sockets which are closed. */
+  /** Total traffic, in bytes, of the sockets that have been closed. */
   #pastTrafficBytes = 0
   #seenTrafficBytes = -1
 
@@ -70,24 +94,28 @@ export class DeviceLink {
   }
 
   /**
-   * Reads the device's token and its list of nodes. Connects only when a call needs it.
+   * Creates a link from the token and node list in the data directory. It doesn't connect until a
+   * call is made.
    *
-   * @throws FAILED_PRECONDITION if the directory is not that of a device, DATA_LOSS if its file is damaged
+   * @throws FAILED_PRECONDITION if the directory doesn't belong to a device, DATA_LOSS if its
+   *   device file is corrupt
    */
   static open(dataDir: string, init: DeviceLinkInit = {}): DeviceLink {
     return new DeviceLink(dataDir, init)
   }
 
   /**
-   * Returns a client that calls through this link. Besides their own errors, its calls fail with UNAVAILABLE and the
-   * reason NODE_UNREACHABLE if no node answers or the node was lost, and with UNAUTHENTICATED if the device was
-   * removed. The next call searches for a node again.
+   * Returns an API client that sends its calls over this link. In addition to their usual errors,
+   * calls fail with UNAVAILABLE (NODE_UNREACHABLE) if no node responds or the connection is lost,
+   * and with UNAUTHENTICATED if the device was removed. The next call then searches for a node
+   * again.
    */
   client(init: Pick<ApiClientInit, 'onStale' | 'onClose'> = {}): ApiClient {
     const { token } = this.#file
     return new ApiClient({ ...init, url: 'http://localhost', token, connect: () => this.#socket() })
   }
 
+  /** Returns the device's identity and current connection state, without trying to connect. */
   status(): DeviceLinkStatus {
     const { name, id, clusterId } = this.#file
     const [session, error] = [this.#session, this.#error]
@@ -102,11 +130,18 @@ export class DeviceLink {
     }
   }
 
-  /** Resolves when there is a node to use. Rejects like the calls of {@link client}. */
+  /**
+   * Connects to a node, unless already connected. It rejects with the same errors as the calls of
+   * {@link client}.
+   */
   async connect(): Promise<void> {
     await this.#current()
   }
 
+  /**
+   * Closes the connection, cancels any search, and waits for pending writes to the device file.
+   * Calls in flight fail with CANCELLED.
+   */
   async close(): Promise<void> {
     this.#closed.abort(new DpsError('CANCELLED', 'the device is stopping'))
     await Promise.all([this.#improver.stop(), this.#searching?.catch(() => {})])
@@ -177,24 +212,30 @@ export class DeviceLink {
     if (this.#closed.signal.aborted) return
     const isNews = error.message !== this.#error?.message
     this.#error = error
-    // Being offline is normal for a laptop.
+    // Log unavailability only as info, because being offline is normal for a laptop.
     if (isNews) this.#init.log?.[error.code === 'UNAVAILABLE' ? 'info' : 'error'](error.message)
   }
 
-  /** Keeps what a node with a quorum says about the cluster. The file is written only if that has changed. */
+  /**
+   * Saves the cluster details reported by a node that has a quorum. The file is written only if
+   * they have changed.
+   */
   #learn({ notice: { clusterId, name, nodes } }: NodeSession): void {
     const file = { ...this.#file, name, clusterId, nodes: mergeNodes(this.#file.nodes, nodes) }
     if (nodes.length === 0 || JSON.stringify(file) === JSON.stringify(this.#file)) return
     this.#file = file
     this.#saved = this.#saved
       .then(async () => {
-        // Another process may have left the cluster meanwhile.
+        // Another process may have made the device leave the cluster in the meantime.
         if (readDeviceFile(this.#dataDir).id === file.id) await writeDeviceFile(this.#dataDir, file)
       })
       .catch((err) => this.#init.log?.warn({ err }, 'could not save the addresses of the nodes'))
   }
 
-  /** Changes to a better node, for example when the device has come home. */
+  /**
+   * Switches to a better node if there is one, for example when the device is back on its home
+   * network. Returns the delay until the next check.
+   */
   async #improve(signal: AbortSignal): Promise<number> {
     const session = this.#session
     const { nodes } = this.#file
@@ -204,7 +245,7 @@ export class DeviceLink {
     const found = await this.#search(signal).catch(() => undefined)
     const isBetter = found !== undefined && rankOf(found, nodes) < rankOf(session, nodes)
     if (isBetter && this.#session === session && !isBusy() && !signal.aborted) {
-      // Both in one turn, so that no call searches in between.
+      // Close and switch synchronously, so that no call starts a search in between.
       void session.close(session.lost(`was replaced by ${found.name}`))
       this.#use(found)
     } else await found?.close()
@@ -213,7 +254,7 @@ export class DeviceLink {
     return this.#retryMs
   }
 
-  /** Whether calls have sent or received anything since this was last asked. */
+  /** Checks whether any call has sent or received data since the previous check. */
   #hasTraffic(): boolean {
     const before = this.#seenTrafficBytes
     this.#seenTrafficBytes = this.#pastTrafficBytes
@@ -222,7 +263,10 @@ export class DeviceLink {
   }
 }
 
-/** Adds multiaddrs to the nodes whose peer ids they have. Other peers must never get the token. */
+/**
+ * Adds multiaddrs to the known nodes with matching peer ids. Addresses of other peers are ignored,
+ * because they must never receive the token.
+ */
 export function withAddrs(nodes: readonly KnownNode[], addrs: readonly string[]): KnownNode[] {
   const given = nodesAt(addrs)
   return nodes.map((node) => {

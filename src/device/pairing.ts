@@ -1,4 +1,4 @@
-/** Makes a data directory that of a device, and ends that again. */
+/** Joins a cluster as a device, and leaves it again. */
 import { randomBytes } from 'node:crypto'
 import { type AbortOptions, DpsError, toDpsError, withDeadline } from '../base/index.js'
 import { deviceFileOf } from '../client/index.js'
@@ -11,23 +11,26 @@ import { findNode } from './search.js'
 import { ask, type NodeSession } from './session.js'
 
 export interface PairingOptions extends AbortOptions {
-  /** See `DeviceLinkInit`. */
+  /** Additional multiaddrs for the cluster's nodes. See `DeviceLinkInit`. */
   addrs?: readonly string[]
 }
 
 export interface DeviceJoinOptions extends PairingOptions {
-  /** @default the name in the invitation, or else `defaultName` */
+  /**
+   * The name of the device.
+   * @default the name in the invitation, or else `defaultName`
+   */
   name?: string | undefined
   defaultName: string
 }
 
-/** Longer than the node works on a request. */
+/** Timeout for a join or leave request. It is longer than the node's own timeout. */
 const REQUEST_TIMEOUT_MS = 25_000
 
 /**
- * Checks the form of a code from `device invite`, and of a device's name. Needs no network.
+ * Validates the format of a `device invite` code and of a device name, without using the network.
  *
- * @throws INVALID_ARGUMENT for a text that is no code, or an invalid name
+ * @throws INVALID_ARGUMENT if the code or the name is invalid
  */
 export function checkCode(code: string, name: string | undefined): void {
   decodeDeviceCode(code)
@@ -35,11 +38,11 @@ export function checkCode(code: string, name: string | undefined): void {
 }
 
 /**
- * Exchanges a code from `device invite` for a token, and saves it in `dataDir`, which must exist. The secret of the
- * token is made on this computer, and the request contains only its hash.
+ * Exchanges a `device invite` code for a token, and saves the token in `dataDir`, which must exist.
+ * The token's secret is generated on this computer, and only its hash is sent in the request.
  *
- * @throws INVALID_ARGUMENT for a text that is no code, NOT_FOUND for a code that no longer works, UNAVAILABLE if no
- * node answers
+ * @throws INVALID_ARGUMENT if the code is malformed, NOT_FOUND if it is no longer valid,
+ *   UNAVAILABLE if no node responds
  */
 export async function joinCluster(
   dataDir: string,
@@ -69,16 +72,18 @@ export async function joinCluster(
 }
 
 /**
- * Revokes the token of the device, unless it has ended already. {@link forgetCluster} deletes it here.
+ * Revokes the device's token in the cluster, and succeeds if it was already revoked.
+ * {@link forgetCluster} deletes the local copy.
  *
- * @throws UNAVAILABLE if no node answers; the errors of {@link readDeviceFile}
+ * @throws UNAVAILABLE if no node responds, and the errors of {@link readDeviceFile}
  */
 export async function leaveCluster(dataDir: string, options: PairingOptions = {}): Promise<void> {
   const { token, clusterId, nodes } = readDeviceFile(dataDir)
   const hello = { token, clusterId }
   const leave = (session: NodeSession) => request(session, { ...hello, leave: true }, options)
   try {
-    // The connection ends with the token, so the answer is often lost. Then the second attempt finds the token gone.
+    // Revoking the token closes the connection, so the response is often lost. A second attempt
+    // then confirms that the token is gone.
     const answer = await withNode(nodes, hello, options, (one) => leave(one).catch(() => undefined))
     if (answer === undefined) await withNode(nodes, hello, options, leave)
   } catch (error) {
@@ -86,7 +91,10 @@ export async function leaveCluster(dataDir: string, options: PairingOptions = {}
   }
 }
 
-/** Deletes the token and the addresses. Nothing else in the directory is touched. */
+/**
+ * Deletes the locally stored token and node addresses, and leaves the rest of the directory
+ * untouched.
+ */
 export async function forgetCluster(dataDir: string): Promise<void> {
   deviceFileOf(dataDir).remove()
 }
@@ -108,7 +116,11 @@ async function withNode<T>(
   }
 }
 
-/** Returns an answer with the verdict `accepted` or `unknown`. @throws UNAVAILABLE, after which it may have happened */
+/**
+ * Sends a join or leave request, and returns a response whose verdict is `accepted` or `unknown`.
+ *
+ * @throws UNAVAILABLE otherwise, in which case the request may still have taken effect
+ */
 async function request(
   session: NodeSession,
   hello: DeviceHello,

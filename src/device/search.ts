@@ -1,26 +1,37 @@
-/** Finds the node that a device should use. */
+/** Selects the node that a device should connect to. */
 import { childController, DpsError, delay, toDpsError } from '../base/index.js'
 import type { DeviceHello, KnownNode } from '../contract/index.js'
 import type { Dialer } from '../network/index.js'
 import { ask, NodeSession, nameOf, removedError } from './session.js'
 
-/** The first node gets this long before the others are tried, and so does each further group of them. */
+/**
+ * Delay between connection attempts: the first node gets this head start, and so does each
+ * subsequent group of nodes.
+ */
 const HEAD_START_MS = 300
 const GROUP_SIZE = 4
-/** A router drops packets for a node that can't be reached, so only time tells. */
+/**
+ * Timeout for the whole search. Routers silently drop packets for an unreachable node, so only a
+ * timeout can detect that.
+ */
 const SEARCH_MS = 6_000
-/** How long a better answer is awaited after a poor one. */
+/** How long to keep waiting for a better node after an unsuitable one has responded. */
 const BETTER_MS = 2_000
-/** The local network is asked if no node has answered after this time, and gets at least as long for its answers. */
+/**
+ * How long to wait for a known node before querying the local network, and the minimum time to wait
+ * for responses to that query.
+ */
 const LAN_MS = 1_500
-/** Anybody can send such answers, so one search tries only this many of their addresses. */
+/**
+ * Maximum number of mDNS addresses that one search tries, because anyone can send mDNS responses.
+ */
 const LAN_ADDRS_MAX = 64
-/** The nodes that an error names. */
+/** Maximum number of nodes listed in an error message. */
 const NAMED_MAX = 4
 
 /**
- * Lower is better. A witness would have to fetch and pass on every byte, and it would see them. So a relayed
- * connection to another node is better than a direct one to a witness.
+ * Ranks a session, where lower is better. A relayed connection to a storage node beats a direct one
+ * to a witness, because a witness would have to fetch and forward all data, and would see it.
  */
 export function rankOf({ notice, relay, node }: NodeSession, nodes: readonly KnownNode[]): number {
   if (!notice.hasQuorum) return 4
@@ -30,12 +41,14 @@ export function rankOf({ notice, relay, node }: NodeSession, nodes: readonly Kno
 }
 
 /**
- * Returns the first node that has a quorum and is no witness, or else the best one that answers. Through a node that is
- * not good enough itself, it tries to reach the others.
+ * Connects to the first node that has a quorum and isn't a witness, or else to the best node that
+ * responds. A node that is unsuitable itself is used as a relay to try to reach the others.
  *
- * @param options.mdns if none answers at its known addresses, asks the local network for those of the same peer ids
- * @throws UNAUTHENTICATED if the cluster doesn't know the token, UNAVAILABLE (NODE_UNREACHABLE) if no node answers,
- * FAILED_PRECONDITION (OTHER_FORMAT) if only nodes of another format do
+ * @param options.mdns whether to search the local network for the same peer ids if no node responds
+ *   at its known addresses
+ * @throws UNAUTHENTICATED if the cluster doesn't recognize the token, UNAVAILABLE
+ *   (NODE_UNREACHABLE) if no node responds, FAILED_PRECONDITION (OTHER_FORMAT) if only nodes with
+ *   an incompatible format respond
  */
 export async function findNode(
   dialer: Dialer,
@@ -48,7 +61,8 @@ export async function findNode(
   const sessions = await search.run(nodes, mdns)
   const open = signal?.aborted ? [] : sessions.filter(({ isOpen }) => isOpen)
   const [best] = open.sort((a, b) => rankOf(a, nodes) - rankOf(b, nodes))
-  // A node without a quorum may not have heard of the removal.
+  // A node without a quorum may not know that the device was removed, so a rejection overrides its
+  // acceptance.
   const chosen = search.isUnknown && !best?.notice.hasQuorum ? undefined : best
   for (const session of sessions) {
     if (session !== chosen && session !== chosen?.relay) void session.close()
@@ -66,16 +80,16 @@ export async function findNode(
 }
 
 class Search {
-  /** Whether a node with a quorum has said that the token is not valid. */
+  /** Whether a node with a quorum has rejected the token. */
   isUnknown = false
-  /** Set if a node has another format. Waiting doesn't help then. */
+  /** Set if a node uses an incompatible format, in which case retrying won't help. */
   formatError: DpsError | undefined
   readonly #dialer: Dialer
   readonly #hello: DeviceHello
   readonly #controller: ReturnType<typeof childController>
   readonly #sessions: NodeSession[] = []
   readonly #failures = new Map<string, string>()
-  /** The nodes that have answered, and so need no relay. */
+  /** The peer ids of the nodes that have responded, and therefore need no relay. */
   readonly #answered = new Set<string>()
   readonly #timers: NodeJS.Timeout[] = []
 
@@ -85,7 +99,7 @@ class Search {
     this.#controller = childController(signal)
   }
 
-  /** Returns all sessions that were opened. */
+  /** Runs the search, and returns all sessions that it opened. */
   async run(nodes: readonly KnownNode[], mdns: boolean): Promise<NodeSession[]> {
     const { signal } = this.#controller
     this.#endAfter(SEARCH_MS)
@@ -116,7 +130,11 @@ class Search {
     await Promise.all(groups)
   }
 
-  /** @param known ends when all known addresses were tried */
+  /**
+   * Searches the local network for the nodes if none responds at its known addresses.
+   *
+   * @param known resolves once all known addresses have been tried
+   */
   async #tryLan(nodes: readonly KnownNode[], known: Promise<void>): Promise<void> {
     const { signal } = this.#controller
     const wait = () => delay(LAN_MS, { signal }).catch(() => {})
@@ -150,7 +168,7 @@ class Search {
     if (hasQuorum && !isWitness) return this.#controller.abort()
     this.#endAfter(BETTER_MS)
     if (relay !== undefined) return
-    // Direct connections are better, so they get their time first.
+    // Give direct connections a head start, because they are better than relayed ones.
     await delay(HEAD_START_MS, { signal }).catch(() => {})
     await this.#tryAll(nodes, session)
   }

@@ -1,4 +1,4 @@
-/** The connection of a device to one node that has accepted its token. */
+/** A device's connection to a single node that has accepted its token. */
 import type { Stream } from '@libp2p/interface'
 import { DpsError } from '../base/index.js'
 import {
@@ -15,8 +15,9 @@ import { messagesOf, type PeerConnection, type StreamMessages } from '../network
 
 const NOTICE_BYTES_MAX = 512 * 1024
 /**
- * A node is silent if nothing arrives between so many looks. They are counted and not timed, so a device that was
- * busy or asleep first reads what has arrived.
+ * Number of consecutive checks without incoming data after which a node is considered unresponsive.
+ * Counting checks instead of measuring time lets a device that was busy or asleep read pending data
+ * first.
  */
 const SILENT_LOOKS = 3
 const LOOK_MS = NOTICE_EVERY_MS
@@ -24,11 +25,14 @@ const LOOK_MS = NOTICE_EVERY_MS
 export interface SessionRoute {
   node: KnownNode
   line: PeerConnection
-  /** The member that passes on the connection. */
+  /** The member that relays the connection, if it isn't direct. */
   relay?: NodeSession | undefined
 }
 
-/** Sends a request, and returns the first notice. */
+/**
+ * Opens a device protocol stream and sends `hello`. Returns the node's first notice, and the stream
+ * on which later ones arrive.
+ */
 export async function ask(
   line: PeerConnection,
   hello: DeviceHello,
@@ -39,13 +43,17 @@ export async function ask(
   return { notice: decodeNotice(await messages.read({ signal })), messages }
 }
 
+/**
+ * An authenticated connection to one node. It follows the node's status notices, and closes itself
+ * if the node stops responding or rejects the device.
+ */
 export class NodeSession {
   readonly node: KnownNode
   readonly line: PeerConnection
   readonly relay: NodeSession | undefined
-  /** The latest one. Its `nodes` are never empty. */
+  /** The most recent notice from the node. Its `nodes` list is never empty. */
   notice: NodeNotice
-  /** True if no other session uses its relay. */
+  /** True if no other session uses this session's relay, so that both can be closed together. */
   ownsRelay = false
   onNotice: (() => void) | undefined
   onEnd: ((reason: DpsError) => void) | undefined
@@ -67,17 +75,22 @@ export class NodeSession {
     void this.#follow(messages)
   }
 
+  /** Whether the session is usable. It becomes false as soon as `close` is called. */
   get isOpen(): boolean {
     return this.#closing === undefined
   }
 
-  /** The name of the node for people. */
+  /** The node's display name. */
   get name(): string {
     const { peerId } = this.node
     return nameOf(this.notice.nodes.find((node) => node.peerId === peerId) ?? this.node)
   }
 
-  /** @throws UNAVAILABLE */
+  /**
+   * Opens a new stream to the node's API.
+   *
+   * @throws UNAVAILABLE if the stream can't be opened
+   */
   async openApi(): Promise<Stream> {
     try {
       return await this.line.openStream(DEVICE_API_PROTOCOL)
@@ -86,11 +99,11 @@ export class NodeSession {
     }
   }
 
-  /** Also closes a relay that it owns. Never rejects. */
+  /** Closes the session, and also its relay if it owns it. This is idempotent and never rejects. */
   async close(reason = this.lost('is no longer used')): Promise<void> {
     if (this.#closing === undefined) {
       clearInterval(this.#watch)
-      // A moment later, so that running calls fail with this reason.
+      // Close the connection asynchronously, so that calls in flight fail with `reason` first.
       this.#closing = Promise.resolve()
         .then(() => this.line.close())
         .then(() => (this.ownsRelay ? this.relay?.close() : undefined))
@@ -99,6 +112,10 @@ export class NodeSession {
     await this.#closing
   }
 
+  /**
+   * Creates an UNAVAILABLE error (NODE_UNREACHABLE) with the message "the node NAME", followed by
+   * `what`.
+   */
   lost(what: string, cause?: unknown): DpsError {
     return new DpsError('UNAVAILABLE', `the node ${this.name} ${what}`, {
       reason: 'NODE_UNREACHABLE',
@@ -121,10 +138,12 @@ export class NodeSession {
   }
 }
 
+/** Returns a node's name, or the last six characters of its peer id if it has no name. */
 export function nameOf({ name, peerId }: KnownNode): string {
   return name || `…${peerId.slice(-6)}`
 }
 
+/** Creates the UNAUTHENTICATED error for a device whose token has been revoked. */
 export function removedError(): DpsError {
   return new DpsError('UNAUTHENTICATED', 'this device was removed from its drive', {
     hint: 'its files stay here; to join again with a new code, first run: dps-node device leave',

@@ -1,11 +1,13 @@
 /**
- * Files by their paths in the cluster's shared namespace.
+ * Provides path-based access to the files in the cluster's shared namespace.
  *
- * `namespace/` puts, lists, moves and restores them, `open/` changes them in place,
- * and `buckets/` shows them as the objects of S3.
+ * `namespace/` stores, lists, moves and restores files, `open/` modifies them in place, and
+ * `buckets/` exposes them as S3 objects.
  *
- * Goals: all protocols see the same files, with the same rules.
- * Non-goals: choosing holders (write), the protocols themselves (gateway).
+ * Goals: all protocols see the same files and follow the same rules.
+ *
+ * Non-goals: choosing which nodes store the data (see `write`), and implementing the protocols
+ * themselves (see `gateway`).
  */
 
 export { Buckets, pathOfObject } from './buckets/buckets.js'

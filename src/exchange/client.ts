@@ -1,4 +1,4 @@
-/** The client side of the exchange. */
+/** The client side of the chunk exchange protocol. */
 import type { CID } from 'multiformats/cid'
 import { Uint8ArrayList } from 'uint8arraylist'
 import {
@@ -56,23 +56,32 @@ export type ExchangeOptions = Pick<
   'signal' | 'timeoutMs' | 'requestId' | 'traceId'
 >
 
-// The other peer fetches a whole file or folder before it answers.
+// The timeout is long because the peer fetches the whole file or folder before it responds.
 const REPLICATE_TIMEOUT_MS = 60 * 60 * 1000
-/** A peer that was full will probably be so again. For this long, its messages may wait there at the first attempt. */
+/**
+ * How long a peer is assumed to still be full after it reported a full disk. During this time, even
+ * the first attempt to store chunks asks the peer to wait for free space.
+ */
 const LATELY_FULL_MS = 10_000
-/** The space that a block of unknown size gets in a shared reply is twice its expected size, and at least this. */
+/**
+ * Minimum space, in bytes, reserved for a block of unknown size in a batched response. Above this
+ * minimum, a block gets twice its expected size.
+ */
 const GUESSED_BYTES_MIN = 1024
 
 /**
- * Sends single requests to single peers. Errors come from the peer (see `ChunkServer`) or from
- * `CallClient`. `FetchSession` fetches content from several peers at once.
+ * Sends individual chunk requests to individual peers. Errors come from the peer (see
+ * `ChunkServer`) or from `CallClient`. Use `FetchSession` to fetch from several peers in parallel.
  */
 export class ChunkClient implements Part {
   readonly serviceId = 'exchange-client'
   readonly #calls: CallClient
-  /** Chunks on their way to the disks of peers, by peer. */
+  /** The queue of chunks being sent to each peer for storage, keyed by peer id. */
   readonly #storing = new Map<string, StoreQueue>()
-  /** The peers that have said that they make room: when they last did, and how many messages may be waiting there. */
+  /**
+   * The peers that reported that they are freeing disk space, with the time of the last report and
+   * the number of messages that may be waiting on each peer.
+   */
   readonly #full = new Map<string, { atMs: number; messages: number }>()
   readonly #batches = new RetrieveBatches((...request) => this.#retrieveMany(...request))
   readonly #userDelays: ChunkClientComponents['userDelays']
@@ -89,15 +98,17 @@ export class ChunkClient implements Part {
     )
   }
 
+  /** Starts the underlying RPC client. */
   async start(): Promise<void> {
     await this.#calls.start()
   }
 
+  /** Stops the underlying RPC client, which fails all pending requests. */
   async stop(): Promise<void> {
     await this.#calls.stop()
   }
 
-  /** Tells for each CID, in the same order, whether the peer has it. */
+  /** Checks which of the CIDs the peer has. Returns one boolean per CID, in the same order. */
   async has(peer: string, cids: readonly CID[], options: ExchangeOptions = {}): Promise<boolean[]> {
     const present: boolean[] = []
     for (let from = 0; from < cids.length; from += HAS_DIGESTS_MAX) {
@@ -110,14 +121,16 @@ export class ChunkClient implements Part {
   }
 
   /**
-   * Returns the bytes that the peer has for the CID, at most `sizeMaxBytes`. They are not verified,
-   * and not copied from the network's buffers. Small blocks that are requested from a peer at the same time share
-   * a request.
+   * Retrieves a block of at most `sizeMaxBytes` from a peer. The bytes are not verified, and they
+   * still reference the network buffers. Concurrent requests for small blocks from the same peer
+   * are batched into one request.
    *
-   * @param options.expectedBytes a guess of the size. Both sides reserve memory for the largest reply that a request
-   * allows, so only two requests for up to 4 MiB run at once. A small block is therefore asked for with a small limit first
-   * @throws NOT_FOUND if the peer lacks the chunk or may not send it, RESOURCE_EXHAUSTED if the chunk is larger than
-   * `sizeMaxBytes`, DATA_LOSS if the peer's copy is damaged
+   * @param options.expectedBytes the estimated size. Both sides reserve memory for the largest
+   *   response that a request allows, so only two requests with a 4 MiB limit can run at once. A
+   *   block that is expected to be small is therefore requested with a small limit first
+   * @throws NOT_FOUND if the peer does not have the chunk or is not allowed to send it,
+   *   RESOURCE_EXHAUSTED if the chunk is larger than `sizeMaxBytes`, DATA_LOSS if the peer's copy
+   *   is corrupt
    */
   async retrieve(
     peer: string,
@@ -182,10 +195,12 @@ export class ChunkClient implements Part {
   }
 
   /**
-   * Like {@link ChunkClient.retrieve}, but writes the bytes to `into` as they arrive. This is
-   * faster, because no network buffers are kept. Nothing is written after an abort.
+   * Retrieves a block from a peer and writes its bytes to `into` as they arrive. This is faster
+   * than {@link ChunkClient.retrieve} because no network buffers are retained. Nothing is written
+   * after an abort.
    *
-   * @returns the number of bytes, or another fetcher to ask if `options.terms` allow a referral
+   * @returns the number of bytes written, or the address of another fetcher to ask if
+   *   `options.terms` allows a referral
    */
   async retrieveInto(
     peer: string,
@@ -206,7 +221,11 @@ export class ChunkClient implements Part {
     throw new PeerViolationError(peer, 'it sent a referral that the request did not allow')
   }
 
-  /** Notes the load of the sender. @returns the peer that the reply refers to, if any */
+  /**
+   * Decodes a `retrieve` response and records whether the sender is overloaded.
+   *
+   * @returns the peer that the response refers to, if it is a referral
+   */
   #readReply(payload: Uint8Array): PeerAddress | undefined {
     const { usersWait, helper } = decodeRetrieveReply(payload)
     if (usersWait) this.#userDelays?.noteSlowPeer()
@@ -214,26 +233,29 @@ export class ChunkClient implements Part {
   }
 
   /**
-   * Bytes received from the peer on the open stream. Shows progress while a chunk is incomplete.
+   * Returns the number of bytes received on the open stream to the peer. Callers use it to detect
+   * progress while a chunk is still incomplete.
    */
   receivedBytes(peer: string): number {
     return this.#calls.receivedBytes(peer)
   }
 
   /**
-   * Stores chunks on the peer's disk. Resolves when all of them survive power loss there, and tells
-   * for each one whether it was new.
+   * Stores chunks on the peer's disk. Resolves when all of them are durable there, and reports for
+   * each chunk whether it was new to the peer.
    *
-   * Calls that run at the same time share messages, and wait while too many bytes are under way, so
-   * a slow peer slows its callers. So does one that makes room on its disk.
-   * Repeating a call is harmless. If it fails, some of the chunks may
-   * be stored.
+   * Concurrent calls are batched into shared messages, and they wait while too many bytes are in
+   * flight, so a peer that is slow or is freeing disk space applies backpressure to its callers.
+   * The call is idempotent. If it fails, some of the chunks may still have been stored.
    *
-   * The bytes may be reused once this settles. After an abort that is only true for shared memory.
+   * The caller may reuse the buffers once the call settles. After an abort, that is only true for
+   * shared memory.
    *
-   * @param lease the transaction to which the chunks belong. The peer keeps them until it has ended.
-   * @throws INVALID_ARGUMENT if a chunk is too large, PERMISSION_DENIED if this node may not store there,
-   * RESOURCE_EXHAUSTED if the peer has no room, DATA_LOSS if bytes don't match their digest
+   * @param lease the transaction that the chunks belong to. The peer keeps the chunks until that
+   *   transaction ends.
+   * @throws INVALID_ARGUMENT if a chunk is too large, PERMISSION_DENIED if this node is not allowed
+   *   to store chunks on the peer, RESOURCE_EXHAUSTED if the peer does not have enough free space,
+   *   DATA_LOSS if the bytes don't match their digest
    */
   async store(
     peer: string,
@@ -251,7 +273,8 @@ export class ChunkClient implements Part {
       this.#storing.get(peer) ?? new StoreQueue((...message) => this.#send(peer, ...message))
     this.#storing.set(peer, queue)
     try {
-      // Waits for all of them, because the caller may reuse the bytes afterwards.
+      // Wait for every chunk even if one fails, because the caller may reuse the buffers
+      // afterwards.
       const all = Promise.allSettled(chunks.map((chunk) => queue.add(lease, chunk, options)))
       return (await raceSignal(all, options.signal)).map((result) => {
         if (result.status === 'rejected') throw result.reason
@@ -263,9 +286,9 @@ export class ChunkClient implements Part {
   }
 
   /**
-   * Resolves when all chunks that the peer has survive power loss there.
+   * Asks the peer to flush its chunks to disk, and resolves when all of them are durable.
    *
-   * @throws DATA_LOSS if the peer has restarted since it took the unsynced chunks
+   * @throws DATA_LOSS if the peer has restarted since it accepted the unsynced chunks
    */
   async sync(peer: string, { runIds }: Unsynced, options: ExchangeOptions = {}): Promise<void> {
     const request = { payload: new Uint8Array(0) }
@@ -287,7 +310,8 @@ export class ChunkClient implements Part {
       return { digest, kind, sizeBytes: bytes.byteLength }
     })
     const payload = encodeStoreRequest(lease, heads, unsynced !== undefined)
-    // After an abort, the rest of a half-sent frame is still sent, so its bytes must not change.
+    // Copy shared memory, because the rest of a partially sent frame is still sent after an abort
+    // and its bytes must not change.
     const pieces = chunks.map(({ bytes }) =>
       bytes.buffer instanceof SharedArrayBuffer ? copyOf(bytes) : bytes,
     )
@@ -318,22 +342,28 @@ export class ChunkClient implements Part {
     return undefined
   }
 
-  /** Whether chunks may be waiting for room on the peer's disk. Then it is neither slow nor silent. */
+  /**
+   * Checks whether chunks may be waiting for free space on the peer's disk. If so, the peer should
+   * not be treated as slow or unresponsive.
+   */
   isMakingRoom(peer: string): boolean {
     return (this.#full.get(peer)?.messages ?? 0) > 0
   }
 
-  /** Ends a lease before its transaction. Call it when all of its chunks are committed. */
+  /**
+   * Releases a lease on the peer before its transaction ends. Call this once all chunks under the
+   * lease are committed.
+   */
   async release(peer: string, lease: string, options: AbortOptions = {}): Promise<void> {
     const payload = new TextEncoder().encode(lease)
     await this.#calls.call(peer, METHOD.release, { payload }, repeatable(options))
   }
 
   /**
-   * Asks the peer to fetch the CID and everything below it from another peer. Resolves when the
-   * copy is complete.
+   * Asks the peer to fetch the CID and all blocks it references from another peer. Resolves when
+   * the copy is complete.
    *
-   * @throws PERMISSION_DENIED if the peer doesn't allow it for this node
+   * @throws PERMISSION_DENIED if the peer does not accept replication requests from this node
    */
   async replicate(
     peer: string,
@@ -352,7 +382,10 @@ export class ChunkClient implements Part {
   }
 }
 
-/** For the calls of a write. It may keep no copy of what it has sent, so it would fail with its connections. */
+/**
+ * Marks a call as safe to resend. The calls of a write need this because the writer may keep no
+ * copy of the data it has sent, so a lost connection would otherwise fail the whole write.
+ */
 function repeatable(options: ExchangeOptions): PeerCallOptions {
   return { ...noBody(options), isRepeatable: true }
 }

@@ -1,4 +1,16 @@
-/** Encodes and decodes the exchange's messages, see `protos/dps/exchange/v1/exchange.proto`. */
+/**
+ * Encodes and decodes the messages of the chunk exchange protocol. See
+ * `protos/dps/exchange/v1/exchange.proto`.
+ *
+ * These messages are the payloads of RPC frames. Chunk data is never part of a message. It travels
+ * in the frame body, so that it does not have to be copied through protobuf. To keep messages
+ * compact, a list of digests is packed into one byte string and a list of booleans into a bitmap.
+ *
+ * Every message comes from an untrusted peer, so the decoders enforce the limits on counts and
+ * lengths defined here and throw INVALID_ARGUMENT for malformed input. A response that has one
+ * result per digest must match the number of digests in its request. Decoded digests are copied,
+ * because they outlive the network buffers that the payload points into.
+ */
 import type { CID } from 'multiformats/cid'
 import { DpsError, decodeMessage, wireBytes } from '../base/index.js'
 import {
@@ -25,59 +37,80 @@ import {
   SyncReply,
 } from '../wire/exchange/exchange.js'
 
-/** Digests in one `has` request, which is then 32 KiB long. */
+/** Maximum number of digests in one `has` request. A full request is 32 KiB long. */
 export const HAS_DIGESTS_MAX = 1024
-/** Digests in one `retrieve-many` request. */
+/** Maximum number of digests in one `retrieve-many` request. */
 export const RETRIEVE_DIGESTS_MAX = 128
-/** Chunks in one `store` request, whose header is then about 40 KiB long. */
+/**
+ * Maximum number of chunks in one `store` request. The header of a full request is about 40 KiB
+ * long.
+ */
 export const STORE_CHUNKS_MAX = 1024
-/** Peers that one `retrieve` request may ask not to be referred to. */
+/** Maximum number of peers that a `retrieve` request can exclude from referrals. */
 export const AVOIDED_PEERS_MAX = 8
 const LEASE_CHARS_MAX = 128
 const PROVIDER_ADDRS_MAX = 16
 const ADDR_CHARS_MAX = 256
 const PEER_ID_CHARS_MAX = 128
 
-/** The peer to fetch from. */
+/** The id and addresses of a peer to fetch from. */
 export interface PeerAddress {
   peerId: string
-  /** Multiaddrs. May be empty if the receiver already knows the peer. */
+  /** The peer's multiaddrs. May be empty if the receiver already knows the peer. */
   addrs: string[]
 }
 
+/** Encodes a `has` request, which asks a peer which of the given chunks it has. */
 export function encodeHasRequest(digests: readonly Digest[]): Uint8Array {
   return HasRequest.encode({ digests: packDigests(digests) })
 }
 
+/**
+ * Decodes a `has` request into its digests.
+ *
+ * @throws INVALID_ARGUMENT if the request is malformed, is empty or has too many digests
+ */
 export function decodeHasRequest(bytes: Uint8Array): Digest[] {
   const { digests } = decodeMessage('has request', () => HasRequest.decode(bytes))
   return unpackDigests('has request', digests, HAS_DIGESTS_MAX)
 }
 
+/** Encodes the response to a `has` request, with one bit per requested digest. */
 export function encodeHasReply(present: readonly boolean[]): Uint8Array {
   return HasReply.encode({ present: encodeBits(present) })
 }
 
+/** Decodes the response to a `has` request for `count` digests into one boolean per digest. */
 export function decodeHasReply(bytes: Uint8Array, count: number): boolean[] {
   const { present } = decodeMessage('has reply', () => HasReply.decode(bytes))
   return decodeBits('has reply', present, count)
 }
 
-/** The terms of a fetcher that will offer the chunk to others, and so may be referred to an earlier one. */
+/**
+ * The conditions under which a fetcher accepts a referral to an earlier fetcher. Only fetchers that
+ * will offer the chunk to other peers send them.
+ */
 export interface ShareTerms {
-  /** True if the provider must send the chunk itself. */
+  /** True if the provider must send the chunk itself instead of a referral. */
   insists: boolean
   /** Ids of the peers that the fetcher doesn't want to be referred to. */
   avoid: readonly string[]
 }
 
-/** The part of a `retrieve` request by which fetchers help each other. Peers of 0.2.0 ignore it. */
+/**
+ * The fields of a `retrieve` request that let fetchers download from each other. Peers running
+ * version 0.2.0 ignore them.
+ */
 export interface Sharing {
   terms?: ShareTerms | undefined
-  /** True if a provider has referred the caller to this peer, which should wait until it has the chunk. */
+  /**
+   * True if a provider referred the caller to this peer. The peer should then wait for the chunk to
+   * arrive before it responds.
+   */
   isReferred?: boolean
 }
 
+/** Encodes a `retrieve` request for a single chunk of at most `sizeMaxBytes`. */
 export function encodeRetrieveRequest(
   digest: Digest,
   sizeMaxBytes: number,
@@ -87,6 +120,10 @@ export function encodeRetrieveRequest(
   return RetrieveRequest.encode({ digest: wireBytes(digest), sizeMaxBytes, isReferred, ...shares })
 }
 
+/**
+ * Decodes a `retrieve` request. `terms` is set only if the caller will share the chunk with other
+ * peers.
+ */
 export function decodeRetrieveRequest(
   bytes: Uint8Array,
 ): { digest: Digest; sizeMaxBytes: number } & Sharing {
@@ -102,12 +139,20 @@ export function decodeRetrieveRequest(
   }
 }
 
-/** @param helper makes the reply a referral to this peer */
+/**
+ * Encodes the response to a `retrieve` request. The chunk itself is sent in the frame body.
+ *
+ * @param helper if set, the response is a referral to this peer
+ */
 export function encodeRetrieveReply(usersWait: boolean, helper?: PeerAddress): Uint8Array {
   const referral = helper && { helperPeerId: helper.peerId, helperAddrs: fitted(helper.addrs) }
   return RetrieveReply.encode({ usersWait, ...referral })
 }
 
+/**
+ * Decodes the response to a `retrieve` request. `helper` is set if the response is a referral to
+ * another peer.
+ */
 export function decodeRetrieveReply(bytes: Uint8Array): {
   usersWait: boolean
   helper?: PeerAddress
@@ -119,6 +164,10 @@ export function decodeRetrieveReply(bytes: Uint8Array): {
   return { usersWait, helper: peerFrom('retrieve reply', helperPeerId, helperAddrs) }
 }
 
+/**
+ * Encodes a `retrieve-many` request for several small blocks with a total size of at most
+ * `bodyMaxBytes`.
+ */
 export function encodeRetrieveManyRequest(
   digests: readonly Digest[],
   bodyMaxBytes: number,
@@ -126,6 +175,10 @@ export function encodeRetrieveManyRequest(
   return RetrieveManyRequest.encode({ digests: packDigests(digests), bodyMaxBytes })
 }
 
+/**
+ * Decodes a `retrieve-many` request into the requested digests and the size limit of the response
+ * body.
+ */
 export function decodeRetrieveManyRequest(bytes: Uint8Array): {
   digests: Digest[]
   bodyMaxBytes: number
@@ -135,19 +188,28 @@ export function decodeRetrieveManyRequest(bytes: Uint8Array): {
   return { digests: unpackDigests(what, digests, RETRIEVE_DIGESTS_MAX), bodyMaxBytes }
 }
 
-/** The reply to `retrieve-many`. Both lists have an item for each digest of the request. */
+/** The response to a `retrieve-many` request. Both arrays have one item per requested digest. */
 export interface RetrievedMany {
-  /** 0 for a block that was not sent. */
+  /** The size of each block in bytes, or 0 if the block was not sent. */
   sizesBytes: number[]
   missing: boolean[]
   usersWait: boolean
 }
 
+/**
+ * Encodes the response to a `retrieve-many` request. The blocks themselves are concatenated in the
+ * frame body.
+ */
 export function encodeRetrieveManyReply({ missing, ...rest }: RetrievedMany): Uint8Array {
   return RetrieveManyReply.encode({ ...rest, missing: encodeBits(missing) })
 }
 
-/** @throws INVALID_ARGUMENT if the reply doesn't describe `count` blocks with `bodyBytes` bytes in all */
+/**
+ * Decodes the response to a `retrieve-many` request.
+ *
+ * @throws INVALID_ARGUMENT if the response does not describe `count` blocks with a total of
+ *   `bodyBytes` bytes
+ */
 export function decodeRetrieveManyReply(
   bytes: Uint8Array,
   count: number,
@@ -167,13 +229,17 @@ export function decodeRetrieveManyReply(
   return { sizesBytes, missing: decodeBits(what, missing, count), usersWait }
 }
 
-/** One chunk of a `store` request. Its bytes are in the request's body. */
+/** Describes one chunk in a `store` request. The chunk's bytes are sent in the request body. */
 export interface StoredChunkHead {
   digest: Digest
   kind: ChunkKind
   sizeBytes: number
 }
 
+/**
+ * Encodes a `store` request for chunks that belong to the transaction `lease`. With `syncLater`,
+ * the peer responds without waiting for the disk.
+ */
 export function encodeStoreRequest(
   lease: string,
   chunks: readonly StoredChunkHead[],
@@ -188,6 +254,12 @@ export function encodeStoreRequest(
   })
 }
 
+/**
+ * Decodes and validates a `store` request.
+ *
+ * @throws INVALID_ARGUMENT if the transaction name is invalid or the chunk descriptions are
+ *   inconsistent
+ */
 export function decodeStoreRequest(bytes: Uint8Array): {
   lease: string
   chunks: StoredChunkHead[]
@@ -212,13 +284,19 @@ export function decodeStoreRequest(bytes: Uint8Array): {
 }
 
 /**
- * @param stored whether each chunk of the request was not there before
- * @param runId empty if the chunks are on the disk
+ * Encodes the response to a `store` request.
+ *
+ * @param stored for each chunk in the request, whether it was new to this node
+ * @param runId identifies the current server process. Empty if the chunks are already durable
  */
 export function encodeStoreReply(stored: readonly boolean[], runId = ''): Uint8Array {
   return StoreReply.encode({ stored: encodeBits(stored), runId })
 }
 
+/**
+ * Decodes the response to a `store` request with `count` chunks. `stored` reports which chunks were
+ * new to the peer.
+ */
 export function decodeStoreReply(
   bytes: Uint8Array,
   count: number,
@@ -227,14 +305,25 @@ export function decodeStoreReply(
   return { stored: decodeBits('store reply', stored, count), runId }
 }
 
+/**
+ * Encodes the response to a `sync` request. The caller uses `runId` to detect that the server has
+ * restarted.
+ */
 export function encodeSyncReply(runId: string): Uint8Array {
   return SyncReply.encode({ runId })
 }
 
+/**
+ * Decodes the response to a `sync` request and returns the id of the server's current process run.
+ */
 export function decodeSyncReply(bytes: Uint8Array): string {
   return decodeMessage('sync reply', () => SyncReply.decode(bytes)).runId
 }
 
+/**
+ * Encodes a `replicate` request, which asks a peer to copy `cid` from the peer `from`. Addresses
+ * that exceed the protocol limits are omitted.
+ */
 export function encodeReplicateRequest(cid: CID, from: PeerAddress): Uint8Array {
   return ReplicateRequest.encode({
     digest: wireBytes(digestOf(cid)),
@@ -244,6 +333,10 @@ export function encodeReplicateRequest(cid: CID, from: PeerAddress): Uint8Array 
   })
 }
 
+/**
+ * Decodes and validates a `replicate` request, returning the CID to copy and the peer to copy it
+ * from.
+ */
 export function decodeReplicateRequest(bytes: Uint8Array): { cid: CID; from: PeerAddress } {
   const wire = decodeMessage('replicate request', () =>
     ReplicateRequest.decode(bytes, { limits: { fromAddrs: PROVIDER_ADDRS_MAX } }),
@@ -254,7 +347,7 @@ export function decodeReplicateRequest(bytes: Uint8Array): { cid: CID; from: Pee
   return { cid, from }
 }
 
-/** Returns the addresses that fit into a message. */
+/** Drops addresses that are too long for a message and truncates the list to the maximum count. */
 function fitted(addrs: readonly string[]): string[] {
   return addrs.filter((addr) => addr.length <= ADDR_CHARS_MAX).slice(0, PROVIDER_ADDRS_MAX)
 }
@@ -269,17 +362,22 @@ function peerFrom(what: string, peerId: string, addrs: string[]): PeerAddress {
   return { peerId, addrs }
 }
 
-/** The result of a replicate request at the peer that copied the content. */
+/** The result of a `replicate` request, as reported by the peer that made the copy. */
 export interface Replicated {
   chunks: number
-  /** Bytes that the peer did not have before. */
+  /** Number of bytes that the peer did not already have. */
   newBytes: number
 }
 
+/** Encodes the response to a `replicate` request, which reports how much was copied. */
 export function encodeReplicateReply({ chunks, newBytes }: Replicated): Uint8Array {
   return ReplicateReply.encode({ chunks, newBytes })
 }
 
+/**
+ * Decodes the response to a `replicate` request into the number of chunks and the number of new
+ * bytes.
+ */
 export function decodeReplicateReply(bytes: Uint8Array): Replicated {
   const { chunks, newBytes } = decodeMessage('replicate reply', () => ReplicateReply.decode(bytes))
   return { chunks, newBytes }
@@ -298,15 +396,15 @@ function unpackDigests(what: string, packed: Uint8Array, countMax: number): Dige
   if (!Number.isInteger(count) || count < 1 || count > countMax) {
     throw bad(`${what}: ${packed.byteLength} bytes of digests`)
   }
-  // Copied, because the payload is a view on the network's buffers, and the digests outlive the
-  // call.
+  // Copy the digests, because the payload is a view of the network buffers and the digests outlive
+  // the call.
   const copy = new Uint8Array(packed)
   return Array.from({ length: count }, (_, index) =>
     copy.subarray(index * DIGEST_BYTES, (index + 1) * DIGEST_BYTES),
   )
 }
 
-/** Packs one bit for each value, beginning with the lowest bit of the first byte. */
+/** Packs booleans into a bitmap, starting with the least significant bit of the first byte. */
 function encodeBits(values: readonly boolean[]): Uint8Array<ArrayBuffer> {
   const bits = new Uint8Array(Math.ceil(values.length / 8))
   values.forEach((is, index) => {

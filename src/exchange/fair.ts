@@ -1,29 +1,35 @@
 /**
- * Decides which peer's chunk is sent next, so that all peers get an equal share of the bytes.
+ * Schedules outgoing chunks so that all peers get an equal share of the upload bandwidth.
  *
- * It uses deficit round robin (Shreedhar and Varghese, 1995): a peer that asks for a thousand
- * chunks gets no more than one that asks for ten at the same time. A window limits the bytes that
- * were granted but not yet handed to the network, so that slow readers can't fill the memory. A
- * token bucket applies the user's upload limit.
+ * The scheduler uses deficit round robin (Shreedhar and Varghese, 1995), so a peer that requests a
+ * thousand chunks gets no more bandwidth than one that requests ten at the same time. A window
+ * limits the bytes that have been granted but not yet handed to the network, so that slow readers
+ * can't exhaust memory. A token bucket enforces the user's upload limit.
  */
 import type { AbortOptions } from '../base/index.js'
 
 export interface FairInit {
   /**
-   * Bytes granted and not yet released, over all peers. If each peer holds only one chunk, up to
-   * twice as many.
+   * Maximum number of bytes granted and not yet released, across all peers. The total can reach
+   * twice this value if each peer holds only one chunk.
    * @default 32 MiB
    */
   windowBytes?: number
-  /** The same limit for one peer. @default 8 MiB */
+  /**
+   * Maximum number of bytes granted to a single peer and not yet released.
+   * @default 8 MiB
+   */
   windowBytesPerPeer?: number
-  /** Bytes per second over all peers. 0 means no limit. @default 0 */
+  /**
+   * Upload limit in bytes per second, across all peers. 0 means unlimited.
+   * @default 0
+   */
   rateBytesPerSecondMax?: number
 }
 
-/** A permission to send some bytes. A second release has no effect. */
+/** Permission to send a number of bytes. Releasing a grant more than once has no effect. */
 export interface Grant {
-  /** Corrects the size once it is known. */
+  /** Corrects the granted size once the actual size is known. */
   adjust(bytes: number): void
   release(): void
 }
@@ -37,22 +43,26 @@ interface Share {
   waiting: Set<Waiting>
   heldBytes: number
   deficitBytes: number
-  /** Whether this peer is in the list of turns. */
+  /** Whether this peer is in the round-robin queue. */
   inTurns: boolean
 }
 
-/** Bytes that a peer may send in each round. About one large chunk. */
+/** Number of bytes that a peer may send in each round, roughly one large chunk. */
 const QUANTUM_BYTES = 1024 * 1024
-// Unused tokens are kept for at most this long. Short enough to keep the rate even, long enough
-// that a late timer costs no throughput.
+// Unused tokens accumulate for at most this long. This is short enough to keep the rate even, and
+// long enough that a late timer does not reduce throughput.
 const BURST_MS = 50
 
+/**
+ * Shares the upload bandwidth equally between peers. Callers acquire a {@link Grant} before they
+ * read and send a chunk, and release it afterwards.
+ */
 export class FairScheduler {
   readonly #windowBytes: number
   readonly #windowBytesPerPeer: number
   #rate: number
   readonly #shares = new Map<string, Share>()
-  /** Peers with waiting requests, in the order of their turns. */
+  /** The round-robin queue of peers that have pending requests. */
   readonly #turns: Share[] = []
   #heldBytes = 0
   #tokens = 0
@@ -65,19 +75,22 @@ export class FairScheduler {
     this.#rate = init.rateBytesPerSecondMax ?? 0
   }
 
-  /** Bytes granted and not yet released. */
+  /** Number of bytes that have been granted and not yet released. */
   get heldBytes(): number {
     return this.#heldBytes
   }
 
-  /** Changes the upload limit. 0 means no limit. */
+  /** Changes the upload limit, in bytes per second. 0 means unlimited. */
   setRate(bytesPerSecondMax: number): void {
     this.#rate = bytesPerSecondMax
     this.#tokens = Math.min(0, this.#tokens)
     this.#serve()
   }
 
-  /** Resolves when it is the peer's turn. Rejects with the signal's reason. */
+  /**
+   * Waits until `bytes` may be sent to the peer. Rejects with the signal's reason if the signal is
+   * aborted.
+   */
   acquire(peer: string, bytes: number, options: AbortOptions = {}): Promise<Grant> {
     const { signal } = options
     if (signal?.aborted) return Promise.reject(signal.reason)
@@ -106,6 +119,7 @@ export class FairScheduler {
     })
   }
 
+  /** Cancels the rate limiter's timer. Pending requests are not rejected. */
   stop(): void {
     clearTimeout(this.#timer)
     this.#timer = undefined
@@ -142,7 +156,7 @@ export class FairScheduler {
 
   #serve(): void {
     let idle = 0
-    // Stop after a round in which no peer could send: the next release continues.
+    // Stop after a full round in which no peer could send. The next release resumes scheduling.
     while (this.#turns.length > 0 && idle < this.#turns.length) {
       const share = this.#turns[0]!
       const [next] = share.waiting
@@ -153,7 +167,7 @@ export class FairScheduler {
         continue
       }
       if (!this.#fits(share, next.bytes)) {
-        // A peer that can't send because of its window earns no credit for later.
+        // A peer that is blocked by its window does not accumulate credit.
         this.#rotate()
         idle++
         continue
@@ -177,10 +191,10 @@ export class FairScheduler {
   }
 
   /**
-   * Whether the peer may hold this many more bytes. A peer may hold as many as are still free
-   * (dynamic thresholds, Choudhury and Hahne 1998). The first chunk of a peer may use a second
-   * window of the same size. So peers that have stopped reading can't block the others until they
-   * are disconnected.
+   * Checks whether the peer's window allows granting `bytes` more. A peer may hold at most as many
+   * bytes as are still free (dynamic thresholds, Choudhury and Hahne 1998). A peer's first chunk
+   * may use a second window of the same size, so that peers that have stopped reading can't block
+   * the others while they remain connected.
    */
   #fits(share: Share, bytes: number): boolean {
     if (this.#heldBytes === 0) return true
@@ -189,7 +203,10 @@ export class FairScheduler {
     return share.heldBytes + bytes <= Math.min(this.#windowBytesPerPeer, free)
   }
 
-  /** Whether the upload limit allows sending now. If not, a timer continues when it does. */
+  /**
+   * Checks whether the upload limit allows sending now. If not, starts a timer that resumes
+   * scheduling once it does.
+   */
   #hasTokens(): boolean {
     if (this.#rate <= 0) return true
     const now = performance.now()

@@ -1,9 +1,10 @@
 /**
- * Sends chunks between peers with the protocol `/dps/chunk/1.0.0`.
+ * Transfers chunks between peers over the protocol `/dps/chunk/1.0.0`.
  *
  * Goals: the receiver verifies every chunk against its CID; a server gives all peers an equal share
- * of its bytes; a fetch succeeds if any peer can serve it. A second peer is asked when one is slow,
- * and peers that send wrong bytes are avoided.
+ * of its bandwidth; a fetch succeeds if any peer can serve it. Slow requests are hedged to a second
+ * peer, and peers that send corrupt data are avoided.
+ *
  * Non-goals: finding peers (see network), and deciding which peer stores what (see placement).
  *
  * @example

@@ -1,41 +1,51 @@
 /**
- * The blocks that unfinished fetches share with other peers.
+ * Tracks the blocks that fetches in progress share with other peers.
  *
- * A hostile manifest can list the digests of guessed chunks, so being listed makes no block public. A block is offered only
- * after a peer outside of the cluster has sent its bytes, which proves that it is no secret of this node or its cluster.
- * See docs/decisions/0164-fetchers-help-each-other.md.
+ * A malicious manifest can list the digests of guessed chunks, so appearing in a manifest does not
+ * make a block public. A block is offered only after a peer outside the cluster has sent its bytes,
+ * which proves that the block is not private to this node or its cluster. See
+ * docs/decisions/0164-fetchers-help-each-other.md.
  */
 import { LRUCache } from 'lru-cache'
 import { type AbortOptions, copyOf } from '../base/index.js'
 import { type Digest, digestKey } from '../content/index.js'
 
-/** Blocks that one fetch offers at a time, which is at least 16 GiB of a large file. The least recently used ones go first. */
+/**
+ * Maximum number of blocks that one fetch offers at a time, which covers at least 16 GiB of a large
+ * file. The least recently used blocks are evicted first.
+ */
 const BLOCKS_MAX = 65_536
 const IN_STORE = 'in store'
 
-/** The blocks that one fetch shares. */
+/** The set of blocks that one fetch shares with other peers. */
 export interface Offer {
   /**
-   * Offers a verified block.
+   * Offers a verified block to other peers.
    *
-   * @param bytes set if the store will get the block only later. They must not change before {@link release}
+   * @param bytes the block's bytes, if it has not been written to the store yet. They must not
+   *   change until {@link release} is called
    */
   add(digest: Digest, bytes?: Uint8Array): void
-  /** Whether the block was added, unless that was very many blocks ago. */
+  /** Checks whether the block was added to this offer and has not been evicted since. */
   has(digest: Digest): boolean
-  /** Drops the references to the bytes of these blocks. From now on, they are read from the store. */
+  /**
+   * Drops the in-memory bytes of these blocks. From then on, the blocks are read from the store.
+   */
   release(digests: readonly Digest[]): void
-  /** Withdraws all blocks. */
+  /** Stops offering all blocks of this fetch. */
   close(): void
 }
 
-/** All offers of one peer. Fetches fill it, and `ChunkServer` serves it to anybody. */
+/**
+ * The blocks offered by all fetches in progress on this node. Fetches add blocks, and `ChunkServer`
+ * serves them to any peer.
+ */
 export class Offers {
   readonly #open = new Set<LRUCache<string, Uint8Array | typeof IN_STORE>>()
-  /** The callbacks of requests that wait for a block, by the key of its digest. */
+  /** The callbacks of requests that are waiting for a block, keyed by the block's digest. */
   readonly #waiting = new Map<string, Set<() => void>>()
 
-  /** Begins the offer of one fetch. The caller must close it. */
+  /** Creates an empty offer for one fetch. The caller must close it. */
   open(): Offer {
     const blocks = new LRUCache<string, Uint8Array | typeof IN_STORE>({
       maxSize: BLOCKS_MAX,
@@ -59,27 +69,34 @@ export class Offers {
     }
   }
 
-  /** Whether a fetch offers the block. */
+  /** Checks whether any fetch is offering the block. */
   has(digest: Digest): boolean {
     return this.#find(digest) !== undefined
   }
 
-  /** Whether the block is offered, and may not have reached the store yet. */
+  /**
+   * Checks whether the block is offered from memory, which means that it may not be in the store
+   * yet.
+   */
   isInMemory(digest: Digest): boolean {
     return this.#find(digest) instanceof Uint8Array
   }
 
-  /** Returns a copy of the block's bytes, or undefined unless it {@link isInMemory}. */
+  /**
+   * Returns a copy of the block's bytes, or undefined if the block is not offered from memory (see
+   * {@link isInMemory}).
+   */
   read(digest: Digest): Uint8Array | undefined {
     const found = this.#find(digest)
     return found instanceof Uint8Array ? copyOf(found) : undefined
   }
 
   /**
-   * Resolves when the block is offered, or when no fetch is running. It deliberately doesn't depend on whether a fetch needs
-   * the block or gets it from a member, because the duration would reveal that.
+   * Waits until the block is offered or no fetch is running. The wait deliberately does not depend
+   * on whether a fetch needs the block or is getting it from a cluster member, because the timing
+   * would leak that information.
    *
-   * @throws the reason of the signal
+   * @throws the signal's reason if it is aborted
    */
   async whenOffered(digest: Digest, { signal }: Required<AbortOptions>): Promise<void> {
     if (this.#open.size === 0 || this.has(digest) || signal?.aborted) return

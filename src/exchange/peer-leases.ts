@@ -1,12 +1,12 @@
 /**
  * Protects the chunks that other peers store on this node during their transactions.
  *
- * The sender names its transaction in each request. A lease keeps the chunks from garbage collection
- * until the transaction has ended, or until a sender outside of the cluster has stored nothing more for `ttlMs`. By then,
- * other references keep what the transaction committed.
+ * The sender identifies its transaction in each request. A lease protects the chunks from garbage
+ * collection until the transaction ends, or until a sender outside the cluster has stored nothing
+ * for `ttlMs`. By then, other references protect whatever the transaction committed.
  *
- * Ended transactions are looked up only before a collection and when a limit is reached, because a
- * lease that stays a little longer does no harm.
+ * Finished transactions are looked up only before a garbage collection and when a limit is reached,
+ * because keeping a lease a little longer does no harm.
  */
 import { type AbortOptions, type Clock, DpsError, systemClock } from '../base/index.js'
 import type { ChunkStore, Lease, References } from '../store/index.js'
@@ -15,47 +15,67 @@ export interface PeerLeasesComponents {
   references: Pick<References, 'openLease' | 'suspendedLeases'>
   store: Pick<ChunkStore, 'stats'>
   /**
-   * Returns those of these transactions that have ended. When it resolves, the contents that they
-   * committed are kept without their leases.
+   * Returns the subset of `transactions` that have ended. Once the call resolves, the data that
+   * they committed no longer needs their leases for protection.
    */
   ended(transactions: readonly string[], options: AbortOptions): Promise<readonly string[]>
-  /** Resolves when all contents that were committed before the call are kept without their leases. */
+  /**
+   * Resolves once all data committed before the call is protected from garbage collection without
+   * its leases.
+   */
   caughtUp?(options: AbortOptions): Promise<void>
-  /** Members may fill the disk with one transaction: they commit a large file in parts. @default no peer is one */
+  /**
+   * Checks whether the peer is a cluster member. Members may fill the disk in a single transaction,
+   * because they commit a large file in parts.
+   * @default no peer is a member
+   */
   isMember?(peer: string): boolean
-  /** The clock that `references` uses. */
+  /** The clock for lease expiry. Must be the same clock that `references` uses. */
   clock?: Clock
 }
 
 export interface PeerLeasesInit {
-  /** A lease expires when its transaction has stored nothing for this long. @default an hour */
+  /**
+   * How long a transaction can go without storing anything before its lease expires.
+   * @default an hour
+   */
   ttlMs?: number
-  /** Open transactions of one peer. @default 1024 */
+  /**
+   * Maximum number of open transactions per peer.
+   * @default 1024
+   */
   transactionsPerPeerMax?: number
 }
 
-/** Purpose of these leases. Their subject is the name of the transaction. */
+/**
+ * The `purpose` of the leases that protect peer transactions. The `subject` of such a lease is the
+ * transaction name.
+ */
 export const PEER_TRANSACTION_PURPOSE = 'upload'
 const TTL_MS = 3600 * 1000
-/** A member's source may pause for hours, and no other node may have the chunks. Its lease ends with its transaction. */
+/**
+ * Lease TTL for cluster members, which in practice lasts until the transaction ends. It is long
+ * because a member's data source may pause for hours, and this node may hold the only copy of the
+ * chunks.
+ */
 const MEMBER_TTL_MS = 365 * 24 * TTL_MS
 const TRANSACTIONS_PER_PEER_MAX = 1024
 const FREE_BYTES_MS = 1000
 
 interface PeerTransaction {
   lease: Promise<Lease>
-  /** Sum of the chunks that the peer has sent for this transaction. */
+  /** Total size, in bytes, of the chunks that the peer has sent in this transaction. */
   bytes: number
   expiresAtMs: number
 }
 
-/** One lease for each transaction in which a peer stores chunks on this node. */
+/** Maintains one lease for each transaction in which a peer stores chunks on this node. */
 export class PeerLeases {
   readonly #components: PeerLeasesComponents
   readonly #clock: Clock
   readonly #ttlMs: number
   readonly #transactionsPerPeerMax: number
-  /** By peer, then by the name of the transaction. */
+  /** The open transactions, keyed by peer id and then by transaction name. */
   readonly #peers = new Map<string, Map<string, PeerTransaction>>()
 
   #free: { bytes: number; atMs: number } | undefined
@@ -68,10 +88,11 @@ export class PeerLeases {
   }
 
   /**
-   * Returns the lease for `sizeBytes` more of a peer's transaction, and how much the transaction has sent with them.
+   * Adds `sizeBytes` to a peer's transaction. Returns the transaction's lease and the total number
+   * of bytes it has sent, including these.
    *
-   * @throws RESOURCE_EXHAUSTED if the peer has too many open transactions, or if they would take more
-   * space than they leave free
+   * @throws RESOURCE_EXHAUSTED if the peer has too many open transactions, or if its transactions
+   *   would use more space than they leave free
    */
   async leaseOf(
     peer: string,
@@ -84,7 +105,8 @@ export class PeerLeases {
       const refusal = await this.#refusal(peer, transaction, sizeBytes, options)
       if (refusal !== undefined) throw refusal
     }
-    // No `await` until the transaction is in the map, so that it gets only one lease.
+    // Do not `await` until the transaction is in the map, so that concurrent calls can't open a
+    // second lease for it.
     const transactions = this.#transactionsOf(peer)
     this.#peers.set(peer, transactions)
     const ttlMs = this.#components.isMember?.(peer) ? MEMBER_TTL_MS : this.#ttlMs
@@ -102,7 +124,10 @@ export class PeerLeases {
     return { lease, transactionBytes: known.bytes }
   }
 
-  /** Releases the leases of all transactions that have ended, also those of an earlier process. */
+  /**
+   * Releases the leases of all transactions that have ended, including leases left over from before
+   * a restart.
+   */
   async releaseEnded(options: AbortOptions = {}): Promise<void> {
     const { references, ended } = this.#components
     const left = references.suspendedLeases().filter(isOfPeer)
@@ -123,7 +148,10 @@ export class PeerLeases {
     await Promise.all(leases.map(async (lease) => (await lease).release()))
   }
 
-  /** Ends a lease of a member, which has committed all that it covers. Also one of an earlier process. */
+  /**
+   * Releases a cluster member's lease after the member has committed everything the lease covers.
+   * This also works for a lease left over from before a restart.
+   */
   async release(peer: string, name: string, options: AbortOptions = {}): Promise<void> {
     const { references, caughtUp, isMember } = this.#components
     if (caughtUp === undefined || isMember?.(peer) === false) return
@@ -141,8 +169,9 @@ export class PeerLeases {
   }
 
   /**
-   * The limit in bytes depends on the disk: the open transactions of a peer outside of the cluster may take at most as much
-   * space as they leave free.
+   * Returns the error to reject a request with, or undefined if the request is within the peer's
+   * limits. The open transactions of a peer outside the cluster may use at most as much disk space
+   * as they leave free.
    */
   async #refusal(
     peer: string,
@@ -168,7 +197,10 @@ export class PeerLeases {
     )
   }
 
-  /** Asks the disk at most once in {@link FREE_BYTES_MS}, because each message of a transaction asks for it. */
+  /**
+   * Returns the free disk space in bytes. The value is cached for {@link FREE_BYTES_MS}, because
+   * every message of a transaction needs it.
+   */
   async #freeBytes(options: AbortOptions): Promise<number> {
     const nowMs = this.#clock.monotonicMs()
     if (this.#free === undefined || nowMs - this.#free.atMs >= FREE_BYTES_MS) {

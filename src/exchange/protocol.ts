@@ -1,4 +1,4 @@
-/** Constants that both sides of the exchange must agree on. */
+/** Constants that the client and server of the chunk exchange protocol must agree on. */
 import { MAX_CHUNK_BYTES } from '../content/index.js'
 
 export const EXCHANGE_PROTOCOL = '/dps/chunk/1.0.0'
@@ -14,8 +14,11 @@ export const METHOD = {
   replicate: 'replicate',
 } as const
 
-/** Maximum size of a block in the reply to `retrieve-many`. */
+/** Maximum size, in bytes, of a block in a `retrieve-many` response. */
 export const SMALL_BLOCK_BYTES_MAX = 64 * 1024
 
-/** Largest body of a frame: one chunk. Manifests are smaller. */
+/**
+ * Maximum size, in bytes, of a frame body. It equals the maximum chunk size, since manifests are
+ * smaller than that.
+ */
 export const CHUNK_BODY_BYTES_MAX = MAX_CHUNK_BYTES

@@ -1,25 +1,34 @@
 /**
- * Lets a provider send each chunk only once to a group of fetchers. It remembers who has asked for a chunk, and refers later
- * requests to those peers, like a BitTorrent tracker that knows every piece.
+ * Lets a provider send each chunk only once to a group of fetchers. The provider remembers which
+ * peers have requested a chunk and refers later requests to them, like a BitTorrent tracker that
+ * tracks individual pieces.
  *
- * The fetchers of a chunk form a binary tree in the order of their requests. So none of them uploads it more than twice, and
- * no two wait for each other. See docs/decisions/0164-fetchers-help-each-other.md.
+ * The fetchers of a chunk form a binary tree in request order, so no fetcher uploads the chunk more
+ * than twice and no two fetchers wait for each other. See
+ * docs/decisions/0164-fetchers-help-each-other.md.
  */
 import { LRUCache } from 'lru-cache'
 import { type Digest, digestKey } from '../content/index.js'
 import type { PeerAddress, ShareTerms } from './codec.js'
 
-/** Pairs of a chunk and a fetcher that are remembered. They take about 10 MB. */
+/** Maximum number of (chunk, fetcher) pairs to remember. A full table uses about 10 MB. */
 const ENTRIES_MAX = 100_000
 const FETCHERS_PER_CHUNK_MAX = 256
 
-/** Returns the multiaddrs at which `asker` may reach `peer`. Empty if that peer is not connected to this one. */
+/**
+ * Returns the multiaddrs at which `asker` may be able to reach `peer`, or an empty array if `peer`
+ * is not connected to this node.
+ */
 export type AddrsFor = (peer: string, asker: string) => string[]
 
-/** The fetchers of recently requested chunks. */
+/**
+ * Tracks which peers recently requested each chunk, so that later requests can be referred to them.
+ */
 export class Referrals {
   readonly #addrsFor: AddrsFor
-  /** Peer ids in the order of their first requests, by the key of the chunk's digest. */
+  /**
+   * The ids of each chunk's fetchers in order of their first request, keyed by the chunk's digest.
+   */
   readonly #fetchers = new LRUCache<string, readonly string[]>({
     maxSize: ENTRIES_MAX,
     sizeCalculation: (peers) => peers.length + 1,
@@ -30,9 +39,10 @@ export class Referrals {
   }
 
   /**
-   * Records that a peer fetches a chunk and will offer it.
+   * Records that a peer is fetching a chunk and will offer it to others.
    *
-   * @returns the earlier fetcher that it should ask, or undefined if this provider must send the chunk
+   * @returns the earlier fetcher that the peer should ask, or undefined if this node must send the
+   *   chunk itself
    */
   refer(digest: Digest, peer: string, { insists, avoid }: ShareTerms): PeerAddress | undefined {
     const key = digestKey(digest)
@@ -50,7 +60,7 @@ export class Referrals {
     return usable[(usable.length - 1) >> 1]
   }
 
-  /** Forgets a request that this provider has failed to answer. */
+  /** Removes a peer from a chunk's list of fetchers after this node failed to send it the chunk. */
   withdraw(digest: Digest, peer: string): void {
     const key = digestKey(digest)
     const others = this.#fetchers.get(key)?.filter((each) => each !== peer)

@@ -1,16 +1,17 @@
 /**
- * Remembers how peers have served this node: their speed, their reliability, and whether they misbehaved. Only
- * what this node saw itself counts, not reports of others.
+ * Tracks how well peers have served this node: their speed, their reliability, and whether they
+ * have misbehaved. Only this node's own observations count, not reports from other peers.
  */
 import { LRUCache } from 'lru-cache'
 import { type Clock, systemClock } from '../base/index.js'
 
 /**
- * Points for each offence. A peer with {@link UNTRUSTED_POINTS} or more is not asked for chunks. Silence is no offence:
- * a peer that was offline must be asked again as soon as it returns.
+ * Penalty points for each offence. A peer with {@link UNTRUSTED_POINTS} or more is not asked for
+ * chunks. Failing to respond is not an offence, because a peer that was offline must be usable
+ * again as soon as it returns.
  */
 const POINTS = {
-  // Wrong bytes for a CID: the peer is malicious, or its memory is faulty.
+  // The bytes did not match the CID, so the peer is malicious or has faulty memory.
   'wrong-bytes': 100,
   // Frames that a correct implementation never sends.
   violation: 50,
@@ -19,28 +20,36 @@ const POINTS = {
 export type Offence = keyof typeof POINTS
 
 const UNTRUSTED_POINTS = 50
-// A peer is avoided for 10 minutes after wrong bytes once, and for over 30 after five times in a
-// row.
+// A peer is avoided for 10 minutes after sending corrupt data once, and for over 30 minutes after
+// doing so five times in a row.
 const HALF_LIFE_MS = 10 * 60 * 1000
-// New peer ids cost nothing, so the list is bounded. The oldest entry is removed first.
+// The list is bounded because anyone can create new peer ids for free. The oldest entry is evicted
+// first.
 const PEERS_MAX = 10_000
-/** The weight of the latest request in the reliability, and in the speed. */
+/** Weight of the latest request in the moving averages of a peer's reliability and speed. */
 const LATEST_WEIGHT = 0.05
 
 const MEASURED_BYTES_MIN = 64 * 1024
 
-/** How a peer has answered requests for chunks. */
+/** Statistics on how a peer has responded to chunk requests. */
 export interface PeerRecord {
-  /** Undefined until it has sent a chunk. */
+  /**
+   * Moving average of the peer's speed, or undefined until it has sent a chunk large enough to
+   * measure.
+   */
   bytesPerSecond?: number
-  /** Share of the latest requests that it answered, from 0 to 1. */
+  /** Fraction of recent requests that the peer responded to, from 0 to 1. */
   reliability: number
 }
 
-/** Rates peers by their speed, reliability and offences. Shared by all fetch sessions of a node, by peer id. */
+/**
+ * Rates peers by their speed, reliability and offences. One instance is shared by all fetch
+ * sessions of a node.
+ */
 export class Reputation {
   readonly #clock: Clock
-  // Read with `peek`, so that only a new request or offence makes a peer recent.
+  // These caches are read with `peek`, so that only a new request or offence marks a peer as
+  // recently used.
   readonly #records = new LRUCache<string, PeerRecord>({ max: PEERS_MAX })
   readonly #peers = new LRUCache<string, { points: number; atMs: number }>({ max: PEERS_MAX })
 
@@ -49,9 +58,10 @@ export class Reputation {
   }
 
   /**
-   * Notes that a peer has delivered a chunk.
+   * Records that a peer has delivered a chunk.
    *
-   * @param bytesPerSecond its speed. Ignored for small chunks, which only show the latency
+   * @param bytesPerSecond the peer's speed. It is ignored for small chunks, whose transfer time
+   *   only reflects latency
    */
   delivered(peer: string, sizeBytes: number, bytesPerSecond: number): void {
     const { bytesPerSecond: before = bytesPerSecond } = this.#record(peer, 1)
@@ -60,12 +70,15 @@ export class Reputation {
     this.#records.peek(peer)!.bytesPerSecond = speed
   }
 
-  /** Notes that a peer didn't answer a request. */
+  /** Records that a peer failed to respond to a request. */
   failed(peer: string): void {
     this.#record(peer, 0)
   }
 
-  /** Undefined if this node hasn't asked the peer for chunks. */
+  /**
+   * Returns the peer's speed and reliability, or undefined if this node has not requested any
+   * chunks from it.
+   */
   recordOf(peer: string): Readonly<PeerRecord> | undefined {
     return this.#records.peek(peer)
   }
@@ -78,13 +91,16 @@ export class Reputation {
     return record
   }
 
-  /** Adds penalty points: 100 for wrong bytes, 50 for a protocol violation. */
+  /** Adds penalty points to a peer: 100 for corrupt data, 50 for a protocol violation. */
   report(peer: string, offence: Offence): void {
     const points = this.points(peer) + POINTS[offence]
     this.#peers.set(peer, { points, atMs: this.#clock.monotonicMs() })
   }
 
-  /** The peer's penalty points. They halve every ten minutes. 0 for a peer without offences. */
+  /**
+   * Returns the peer's current penalty points, or 0 if it has no offences. Points decay with a
+   * half-life of ten minutes.
+   */
   points(peer: string): number {
     const known = this.#peers.peek(peer)
     if (known === undefined) return 0
@@ -94,7 +110,9 @@ export class Reputation {
     return 0
   }
 
-  /** Whether the peer has fewer than 50 points, and so may be asked for chunks. */
+  /**
+   * Checks whether the peer may be asked for chunks, which requires fewer than 50 penalty points.
+   */
   trusted(peer: string): boolean {
     return this.points(peer) < UNTRUSTED_POINTS
   }

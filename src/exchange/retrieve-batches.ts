@@ -1,4 +1,7 @@
-/** Combines the requests for small blocks that go to one peer in the same turn of the event loop. */
+/**
+ * Batches the requests for small blocks that are made to the same peer in one turn of the event
+ * loop.
+ */
 import { LRUCache } from 'lru-cache'
 import type { Uint8ArrayList } from 'uint8arraylist'
 import { Batcher, DpsError, firstUpTo, MINUTE_MS, raceSignal, toDpsError } from '../base/index.js'
@@ -6,13 +9,22 @@ import type { Digest } from '../content/index.js'
 import type { PeerCallOptions } from '../network/index.js'
 import { RETRIEVE_DIGESTS_MAX } from './codec.js'
 
-/** Maximum expected size of the blocks of one request. Like a chunk, a reply is useless until all of it has arrived. */
+/**
+ * Maximum total expected size, in bytes, of the blocks in one request. It is about the size of a
+ * chunk, because a response can't be used until all of it has arrived.
+ */
 const BATCH_BYTES_MAX = 256 * 1024
-/** A peer that doesn't know the method is asked again after this time, because it may have been updated. */
+/**
+ * How long to wait before trying `retrieve-many` again on a peer that does not support it, in case
+ * the peer has been updated.
+ */
 const OLD_PEER_MS = 10 * MINUTE_MS
 const OLD_PEERS_MAX = 1024
 
-/** The bytes of a block, `missing` if the peer doesn't have it, or `alone` if it must be requested by itself. */
+/**
+ * The result for one block in a batch: its bytes, `missing` if the peer does not have it, or
+ * `alone` if it must be requested separately.
+ */
 export type BatchedBlock = Uint8ArrayList | 'missing' | 'alone'
 
 type BatchOptions = Pick<PeerCallOptions, 'signal' | 'timeoutMs' | 'requestId' | 'traceId'>
@@ -28,13 +40,16 @@ type SendBatch = (
 interface WantedBlock {
   peer: string
   digest: Digest
-  /** The space that it may take in the reply. */
+  /** Number of bytes reserved for the block in the response. */
   sizeBytes: number
   options: BatchOptions
-  /** Set once the request is sent. */
+  /** Called when the caller aborts. Set once the request has been sent. */
   onAbort?: () => void
 }
 
+/**
+ * Combines concurrent requests for small blocks from the same peer into `retrieve-many` requests.
+ */
 export class RetrieveBatches {
   readonly #send: SendBatch
   readonly #oldPeers = new LRUCache<string, true>({ max: OLD_PEERS_MAX, ttl: OLD_PEER_MS })
@@ -52,10 +67,11 @@ export class RetrieveBatches {
   }
 
   /**
-   * Requests a block together with others. The result is `alone` if there are no others, or if the peer runs version
-   * 0.2.0. A request is cancelled when all its callers have aborted.
+   * Requests a block as part of a batch. Returns `alone` if there are no other blocks to batch it
+   * with, or if the peer runs version 0.2.0. The batch request is cancelled once all of its callers
+   * have aborted.
    *
-   * @param sizeBytes the space to reserve for the block in the reply
+   * @param sizeBytes the space to reserve for the block in the response
    */
   async retrieve(
     peer: string,
@@ -99,7 +115,10 @@ export class RetrieveBatches {
   }
 }
 
-/** A request has one deadline, and one id in the peer's log. */
+/**
+ * Checks whether two blocks can be fetched in the same request. They must have the same peer,
+ * timeout and ids, because a request has a single deadline and a single id in the peer's log.
+ */
 function mayShareRequest({ peer, options }: WantedBlock, other: WantedBlock): boolean {
   return (
     peer === other.peer &&

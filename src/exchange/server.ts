@@ -1,4 +1,4 @@
-/** The server side of the exchange. */
+/** The server side of the chunk exchange protocol. */
 import { randomUUID } from 'node:crypto'
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, copyBytes, DpsError, type Part } from '../base/index.js'
@@ -39,29 +39,38 @@ export interface ChunkServerComponents {
   store: Pick<ChunkStore, 'has' | 'put' | 'barrier'> & BlockReader
   leases: Pick<PeerLeases, 'leaseOf' | 'release'>
   hashes: Pick<HashPool, 'digest'>
-  /** Whether this peer may store chunks here and ask for replication. */
+  /** Checks whether the peer is allowed to store chunks on this node and to request replication. */
   allowed(peer: string): boolean
   /**
-   * Tells which chunks this peer may read. A chunk that it may not read is reported as missing. The
-   * check must take the same time whether the chunk is stored here or not.
+   * Checks which of the chunks the peer is allowed to read. Any other chunk is reported to the peer
+   * as missing. The check must take the same time whether or not a chunk is stored on this node.
    */
   readable(peer: string, digests: readonly Digest[], options: AbortOptions): Promise<boolean[]>
   /**
-   * Fetches the CID and everything below it from the peer `from`, and stores it durably.
-   * @param options.by the peer that asked for it
+   * Fetches the CID and all blocks it references from the peer `from`, and stores them durably.
+   * @param options.by the peer that requested the replication
    */
   fetchFrom(
     from: PeerAddress,
     cid: CID,
     options: AbortOptions & RequestIds & { by: string },
   ): Promise<Replicated>
-  /** The blocks of unfinished fetches, which anybody may read. @default none */
+  /**
+   * The blocks of fetches in progress, which any peer may read.
+   * @default none
+   */
   offers?: Offers
-  /** Without it, this peer sends every chunk itself. */
+  /**
+   * Refers requests to earlier fetchers of the same chunk. If omitted, this node sends every chunk
+   * itself.
+   */
   referrals?: Referrals
-  /** Called with the size of each chunk that a peer gets. */
+  /** Called with the size in bytes of each chunk that is served to a peer. */
   onServed?(bytes: number, peer: string): void
-  /** Called with the number of bytes that were new on this disk, after a peer has stored or replicated something. */
+  /**
+   * Called after a peer's store or replicate request, with the number of bytes that were new to
+   * this disk.
+   */
   onStored?(bytes: number): void
   userDelays?: Pick<UserDelays, 'observe' | 'isSlowHere'>
   log: Log
@@ -69,45 +78,60 @@ export interface ChunkServerComponents {
 }
 
 export interface ChunkServerInit {
-  /** Upload limit in bytes per second, over all peers. 0 means no limit. @default 0 */
+  /**
+   * Upload limit in bytes per second, across all peers. 0 means unlimited.
+   * @default 0
+   */
   rateBytesPerSecondMax?: number
 }
 
-// The size that a retrieve counts with until its chunk is read, if the request doesn't give one.
+// The size assumed for a `retrieve` request that specifies no limit, until its chunk has been read.
 const RETRIEVE_BYTES_GUESS = 256 * 1024
-/** Number of `store` requests whose bytes are hashed and written at the same time. */
+/** Maximum number of `store` requests that are hashed and written concurrently. */
 const SLABS = 8
-/** Well below the deadline of a call, so that the sender keeps hearing from this node. */
+/**
+ * How long `store-when-room` waits for free space. This is well below the call deadline, so that
+ * the sender gets regular responses from this node.
+ */
 const ROOM_WAIT_MS = 10_000
 const SYNC_DELAY_MS_MAX = 50
-/** Up to this size, somebody waits for each message of a transaction. */
+/**
+ * Transactions up to this size, in bytes, are treated as latency-sensitive, because a user is
+ * waiting for each of their messages.
+ */
 const SMALL_TRANSACTION_BYTES = 5 * 2 ** 20
 
 /**
- * Serves `has` and `retrieve` for the chunks that a peer may read, and `store`, `sync` and `replicate` to
- * allowed peers.
+ * Serves chunk requests from peers. Any peer can call `has` and `retrieve` for the chunks it is
+ * allowed to read, but only allowed peers can call `store`, `sync` and `replicate`.
  *
- * - `retrieve` fails with NOT_FOUND, or with DATA_LOSS if the chunk on this disk is damaged. A caller that shares the chunk
- *   may be referred to an earlier fetcher, and a caller that was referred here waits until the chunk has arrived.
- * - `retrieve-many` sends several small blocks, without referrals. It leaves every failure but NOT_FOUND to `retrieve`.
- * - `store` answers when all chunks of the request are on disk. Until their transaction has ended, a
- *   lease protects them. It fails with DATA_LOSS if any bytes don't match their digest, and then
- *   stores nothing. It is idempotent. If the sender will call `sync`, it answers without waiting for the disk.
- *   On a full disk, it fails at once with the reason MAKING_ROOM.
- * - `store-when-room` is like `store`, but waits up to ten seconds for room.
- * - `release` ends a lease before its transaction, as soon as all that was committed is kept without it. It is idempotent.
- * - `sync` answers when all chunks that have arrived are on disk.
- * - `replicate` answers when the copy is durable. It is idempotent. If it is cancelled, garbage
- *   collection frees the chunks that have arrived.
+ * - `retrieve` fails with NOT_FOUND, or with DATA_LOSS if the local copy of the chunk is corrupt. A
+ *   caller that will share the chunk may be referred to an earlier fetcher, and a caller that was
+ *   referred to this node waits until the chunk has arrived.
+ * - `retrieve-many` sends several small blocks, without referrals. It only reports missing blocks;
+ *   the caller uses `retrieve` to learn about any other failure.
+ * - `store` responds when all chunks in the request are on disk. A lease protects them until their
+ *   transaction ends. If any bytes don't match their digest, it fails with DATA_LOSS and stores
+ *   nothing. It is idempotent. If the sender will call `sync` later, it responds without waiting
+ *   for the disk. If the disk is full, it fails immediately with the reason MAKING_ROOM.
+ * - `store-when-room` is like `store`, but waits up to ten seconds for free space.
+ * - `release` releases a lease before its transaction ends, as soon as everything committed so far
+ *   is protected without it. It is idempotent.
+ * - `sync` responds when all chunks received so far are on disk.
+ * - `replicate` responds when the copy is durable. It is idempotent. If it is cancelled, garbage
+ *   collection frees the chunks that have already arrived.
  */
 export class ChunkServer implements Part {
   readonly serviceId = 'exchange'
   readonly #components: ChunkServerComponents
   readonly #calls: CallServer
   readonly #fair: FairScheduler
-  /** Lets senders notice a restart, which may lose the chunks that were not synced. */
+  /**
+   * A random id for this run of the server. Senders use it to detect a restart, which may lose
+   * unsynced chunks.
+   */
   readonly #runId = randomUUID()
-  /** Where worker threads compute the hashes of chunks that peers store here. */
+  /** Shared buffers in which worker threads hash the chunks that peers store on this node. */
   readonly #slabs = new SlabPool({ slabBytes: CHUNK_BODY_BYTES_MAX, slabs: SLABS })
   readonly #countBytes: (direction: 'in' | 'out', bytes: number) => void
 
@@ -121,7 +145,7 @@ export class ChunkServer implements Part {
       {
         protocol: EXCHANGE_PROTOCOL,
         maxBodyBytes: CHUNK_BODY_BYTES_MAX,
-        // Checked before the server reads the body.
+        // Runs before the server reads the request body.
         admit: ({ peer, method, bodyBytes }) => this.#admit(peer, method, bodyBytes),
         handlers: {
           [METHOD.has]: (call) => this.#has(call),
@@ -143,22 +167,24 @@ export class ChunkServer implements Part {
     this.#countBytes = (direction, bytes) => counter?.labels(direction).inc(bytes)
   }
 
+  /** Starts serving chunk requests from peers. */
   async start(): Promise<void> {
     await this.#calls.start()
   }
 
+  /** Stops serving chunk requests and frees the hashing buffers. */
   async stop(): Promise<void> {
     await this.#calls.stop()
     this.#fair.stop()
     this.#slabs.close()
   }
 
-  /** Number of running requests. */
+  /** Number of requests currently being handled. */
   get inFlight(): number {
     return this.#calls.inFlight
   }
 
-  /** Changes the upload limit. 0 means no limit. */
+  /** Changes the upload limit, in bytes per second. 0 means unlimited. */
   setRate(bytesPerSecondMax: number): void {
     this.#fair.setRate(bytesPerSecondMax)
   }
@@ -186,12 +212,15 @@ export class ChunkServer implements Part {
     return { payload: encodeHasReply(present) }
   }
 
-  /** Tells for each digest whether this peer has the chunk and may send it to the other one. */
+  /**
+   * Checks, for each digest, whether this node has the chunk and is allowed to send it to the peer.
+   */
   async #present(peer: string, digests: Digest[], options: AbortOptions): Promise<boolean[]> {
     const { store, offers } = this.#components
     const mayRead = await this.#mayRead(peer, digests, options)
     const isInMemory = digests.map((digest) => offers?.isInMemory(digest) === true)
-    // The others are not looked up, because the duration would reveal whether they are stored here.
+    // Only readable chunks are looked up, because the timing would reveal whether the others are
+    // stored here.
     const asked = digests.filter((_, i) => mayRead[i])
     const found = asked.length === 0 ? [] : await store.has(asked, options)
     return mayRead.map((isReadable, i) => isReadable && (found.shift()! || isInMemory[i]!))
@@ -230,7 +259,7 @@ export class ChunkServer implements Part {
     const { store, offers } = this.#components
     const limit = Math.min(sizeMaxBytes || CHUNK_BODY_BYTES_MAX, CHUNK_BODY_BYTES_MAX)
     const guess = sizeMaxBytes === 0 ? RETRIEVE_BYTES_GUESS : limit
-    // The chunk is read only when it may be sent, so waiting requests need no memory.
+    // The chunk is read only once it may be sent, so queued requests use no memory.
     const grant = await this.#fair.acquire(peer, guess, { signal })
     try {
       const bytes = offers?.read(digest) ?? (await store.get(digest, { signal }))?.bytes
@@ -292,13 +321,14 @@ export class ChunkServer implements Part {
       signal,
     })
     const isSmall = transactionBytes <= SMALL_TRANSACTION_BYTES
-    // A file ends with its manifest.
+    // The manifest is always the last block of a file.
     const isLast = isSmall && !request.syncLater && request.chunks.at(-1)?.kind === 'manifest'
     const slab = await this.#slabs.acquire({ signal })
     let put: { stored: boolean }[]
     try {
       copyInto(slab.buffer, body)
-      // Buffers that wait for the disk would reach V8's old generation, which is expensive to collect.
+      // Drop the network buffers now. If they were held during the disk write, they would be
+      // promoted to V8's old generation, which is expensive to collect.
       body.consume(sizeBytes)
       let end = 0
       const chunks = request.chunks.map(({ digest, kind, sizeBytes }) => {
@@ -315,14 +345,15 @@ export class ChunkServer implements Part {
       slab.release()
     }
     if (!request.syncLater) {
-      // One barrier for several messages of a large transaction. It delays the end of a transaction by a millisecond for each MiB.
+      // Let several messages of a large transaction share one barrier. This delays the end of a
+      // transaction by one millisecond per MiB.
       const maxDelayMs = isSmall ? 0 : Math.min(SYNC_DELAY_MS_MAX, transactionBytes / 2 ** 20)
       await store.barrier({ signal, maxDelayMs })
     }
     this.#countBytes('in', sizeBytes)
     const fresh = request.chunks.filter((_, i) => put[i]!.stored)
     this.#components.onStored?.(fresh.reduce((sum, chunk) => sum + chunk.sizeBytes, 0))
-    // A user of the other node waits for this.
+    // A user on the sending node is waiting for this request, so record its latency.
     if (waitMs === 0)
       this.#components.userDelays?.observe(METHOD.store, performance.now() - startedMs)
     const stored = put.map(({ stored }) => stored)
@@ -349,7 +380,10 @@ export class ChunkServer implements Part {
   }
 }
 
-/** Copies network pieces into one buffer. This is the only copy on the receiving side. */
+/**
+ * Concatenates network buffers into `into`. This is the only time the receiving side copies the
+ * data.
+ */
 export function copyInto(into: Uint8Array, pieces: Iterable<Uint8Array>): void {
   let offset = 0
   for (const piece of pieces) {

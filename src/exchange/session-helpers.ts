@@ -1,51 +1,70 @@
 /**
- * Decides how long a fetch session relies on helpers, which are the other fetchers that a provider refers it to.
+ * Decides how long a fetch session relies on helpers, which are the other fetchers that a provider
+ * refers it to.
  *
- * A helper may itself be waiting for the provider, so the time that it takes says little about it. What counts is whether
- * the fetch as a whole moves. If it stalls, or is much slower than the provider alone would be, the session avoids the helper
- * that it has waited for longest. Each such strike lasts twice as long as the one before, so the time that any number of
- * silent peers can cost grows only with the logarithm of the fetch's duration.
+ * A helper may itself be waiting for the provider, so its response time says little about it. What
+ * matters is whether the fetch as a whole makes progress. If the fetch stalls, or is much slower
+ * than it would be with the provider alone, the session avoids the helper that it has waited for
+ * the longest. This is called a strike. Each strike lasts twice as long as the previous one, so the
+ * time lost to any number of unresponsive peers grows only logarithmically with the duration of the
+ * fetch.
  */
 import { MINUTE_MS } from '../base/index.js'
 import { AVOIDED_PEERS_MAX, type ShareTerms } from './codec.js'
 import type { Attempt, Job } from './session-job.js'
 
-/** A helper gets this long to connect, and a fetch may stall for this long before a strike. */
+/**
+ * How long a helper has to connect, and how long a fetch may stall before the session avoids a
+ * helper.
+ */
 const PATIENCE_MS = 3_000
 const FIRST_STRIKE_MS = 5_000
-/** For a helper that has failed or can't be reached, for example because of a firewall. */
+/**
+ * How long to avoid a helper that has failed or is unreachable, for example because of a firewall.
+ */
 const FAILURE_MS = 5 * MINUTE_MS
-/** Helpers are used unless the provider alone is this many times as fast. */
+/** Helpers are abandoned if the provider alone would be faster by more than this factor. */
 const SLOWER_FACTOR = 4
-/** After this many referrals for one chunk, the session insists that the provider sends it. */
+/**
+ * Maximum number of referrals for one chunk. After that, the session requires the provider to send
+ * the chunk itself.
+ */
 const REFERRALS_MAX = 3
 
-/** A running request to a helper. */
+/** An in-flight request to a helper. */
 export interface HelperRequest {
   job: Job
   attempt: Attempt
 }
 
-/** The state of the fetch at a review. */
+/** A snapshot of the fetch, used to decide which requests to helpers should be cancelled. */
 export interface FetchState {
-  /** In the order of their chunks. */
+  /** The in-flight requests to helpers, in chunk order. */
   requests: readonly HelperRequest[]
-  /** Whether a request to a provider is running. Asking it for more would not make the fetch faster then. */
+  /**
+   * Whether a request to a provider is in flight. If so, asking the provider for more would not
+   * speed up the fetch.
+   */
   isProviderBusy: boolean
-  /** When the last chunk arrived. */
+  /** The time at which the most recent chunk arrived. */
   progressMs: number
 }
 
-/** What one session has learned about its helpers. All times are of `performance.now`. */
+/**
+ * Tracks which helpers a fetch session should avoid. All timestamps come from `performance.now`.
+ */
 export class SessionHelpers {
-  /** The size of all chunks that have arrived. */
+  /** Total size, in bytes, of all chunks received so far. */
   receivedBytes = 0
   readonly #isConnected: (peerId: string) => boolean
-  /** When each avoided helper may be used again. */
+  /** The time at which each avoided helper may be used again, keyed by peer id. */
   readonly #avoided = new Map<string, number>()
   #strikes = 0
   #struckAtMs = Number.NEGATIVE_INFINITY
-  /** The latest speed of a provider. Undefined until one has sent a shared chunk. */
+  /**
+   * The most recently measured provider speed, or undefined until a provider has sent a shared
+   * chunk.
+   */
   #providerBytesPerMs: number | undefined
   #hasProbed = false
 
@@ -53,7 +72,7 @@ export class SessionHelpers {
     this.#isConnected = isConnected
   }
 
-  /** Returns the terms for the next request of this chunk from a provider. */
+  /** Returns the referral terms for the next request to a provider for this chunk. */
   termsFor(job: Job, nowMs: number): ShareTerms {
     for (const [peerId, untilMs] of this.#avoided)
       if (untilMs <= nowMs) this.#avoided.delete(peerId)
@@ -61,22 +80,25 @@ export class SessionHelpers {
     return { insists, avoid: insists ? [] : [...this.#avoided.keys()] }
   }
 
-  /** Whether the helper must not be asked now. */
+  /** Checks whether the helper is currently excluded from requests. */
   isAvoided(peerId: string): boolean {
     return this.#avoided.has(peerId)
   }
 
-  /** Avoids a helper that has answered with an error or with wrong bytes. */
+  /** Avoids a helper for five minutes because it responded with an error or with corrupt data. */
   noteFailure(peerId: string, nowMs: number): void {
     this.#avoided.set(peerId, nowMs + FAILURE_MS)
   }
 
-  /** Records the speed with which a provider has sent a shared chunk. */
+  /** Records the speed at which a provider sent a shared chunk. */
   noteProviderSpeed(bytesPerMs: number): void {
     this.#providerBytesPerMs = bytesPerMs
   }
 
-  /** Returns the requests that should be cancelled now, so that their chunks are requested from a provider again. */
+  /**
+   * Returns the requests that should be cancelled now, so that their chunks are requested from a
+   * provider again.
+   */
   review({ requests, isProviderBusy, progressMs }: FetchState, nowMs: number): HelperRequest[] {
     const late = requests.filter(({ attempt }) => nowMs - attempt.sample.sentMs >= PATIENCE_MS)
     for (const { attempt } of late)

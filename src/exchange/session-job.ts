@@ -1,4 +1,4 @@
-/** One chunk that a fetch session has to fetch. */
+/** The state of a single chunk download within a fetch session. */
 
 import type { CID } from 'multiformats/cid'
 import type { Uint8ArrayList } from 'uint8arraylist'
@@ -9,35 +9,48 @@ import type { RateSample, SessionPeer } from './session-peer.js'
 
 export interface ChunkRef {
   cid: CID
-  /** The size according to the manifest. Bytes of another length are wrong. */
+  /**
+   * The chunk size according to the manifest. A response of any other length is treated as corrupt.
+   */
   sizeBytes?: number
-  /** Connected peers that have said that they have the chunk. Others are asked only if these fail. */
+  /**
+   * Connected peers that have reported having the chunk. Other peers are asked only if these fail.
+   */
   holders?: readonly string[]
-  /** Gets the chunk if a peer outside of the cluster sends it. With it, other fetchers may help. */
+  /**
+   * The offer to add the chunk to if it comes from a peer outside the cluster. Setting this also
+   * allows referrals to other fetchers.
+   */
   offer?: Offer | undefined
-  /** True if the caller has another source, so that an outage of the peers is not waited out. */
+  /**
+   * True if the caller has another source for the chunk, in which case the fetch does not wait for
+   * unreachable peers to come back.
+   */
   hasFallback?: boolean
 }
 
-/** One request for the chunk to one peer. */
+/** A single request to one peer for a job's chunk. */
 export interface Attempt {
   peer: SessionPeer
   controller: AbortController
   sample: RateSample
   /** Estimated duration of the request, calculated when it was sent. */
   expectedMs: number
-  /** Whether this request was sent because another one was overdue. */
+  /** Whether this is a hedged request, sent because another request for the chunk was overdue. */
   hedge: boolean
-  /** Whether the network writes the answer directly to the job's buffer. */
+  /** Whether the response is written directly to the job's buffer. */
   direct: boolean
   /**
-   * Whether the peer is a helper that a provider has named. The request then counts in no window, and
-   * `sample.deliveredBefore` counts the bytes from all peers.
+   * Whether the request goes to a helper that a provider referred to. Such a request does not count
+   * against any window, and its `sample.deliveredBefore` includes the bytes from all peers.
    */
   isReferred: boolean
 }
 
-/** The answer of a peer. `pieces` is undefined if the bytes are already in the job's buffer. */
+/**
+ * A peer's response to a chunk request. `pieces` is undefined if the bytes are already in the job's
+ * buffer.
+ */
 export interface Received {
   peer: SessionPeer
   pieces: Uint8ArrayList | undefined
@@ -45,24 +58,28 @@ export interface Received {
 }
 
 export interface JobInit {
-  /** Position among all chunks requested in this session. */
+  /** The job's sequence number among all chunks requested in this session. */
   order: number
   cid: CID
   sizeBytes: number | undefined
   sizeMaxBytes: number
   holders: readonly SessionPeer[]
-  /** The size with which the job counts in the windows of the peers. */
+  /** Number of bytes that the job counts against a peer's request window. */
   countedBytes: number
-  /** The caller's buffer for the bytes. Without one, the job makes its own. */
+  /** The caller's destination buffer. If undefined, the job allocates its own. */
   into: Uint8Array | undefined
   offer: Offer | undefined
   hasFallback: boolean
   startedMs: number
-  /** Of the request that needs the chunk. */
+  /** The request and trace ids of the request that needs the chunk. */
   ids: RequestIds
   settle(bytes: Uint8Array | undefined, reason: unknown): void
 }
 
+/**
+ * Tracks the download of one chunk: its in-flight requests, the peers that could not provide it,
+ * and its verification state.
+ */
 export class Job {
   readonly order: number
   readonly cid: CID
@@ -77,19 +94,22 @@ export class Job {
   readonly ids: RequestIds
   readonly settle: JobInit['settle']
   readonly attempts = new Map<SessionPeer, Attempt>()
-  /** Peers that answered that they can't provide the chunk. */
+  /** Peers that responded that they can't provide the chunk. */
   readonly missingAt = new Set<SessionPeer>()
-  /** Like `missingAt`, but never cleared for another round of requests. */
+  /**
+   * All peers that have ever responded that they can't provide the chunk. Unlike `missingAt`, this
+   * set is not cleared before a retry.
+   */
   readonly refusedBy = new Set<SessionPeer>()
-  /** How often a provider has referred to a helper for this chunk. */
+  /** Number of times that a provider has responded with a referral to a helper for this chunk. */
   referrals = 0
-  /** When a temporary peer first said that its file has changed. */
+  /** The time at which a temporary publisher first reported that its source file had changed. */
   changedAtMs: number | undefined
-  /** Answers that arrived while another one was being verified. */
+  /** Responses that arrived while another response was being verified. */
   readonly spares: Received[] = []
-  /** State of the search for providers of this single chunk. */
+  /** State of the provider search for this particular chunk. */
   lookup: 'none' | 'running' | 'done' = 'none'
-  /** True while an answer is being hashed. */
+  /** True while a response is being hashed. */
   verifying = false
   settled = false
   lastError: DpsError | undefined
@@ -109,12 +129,15 @@ export class Job {
     this.settle = init.settle
   }
 
-  /** The known holders that may still send the chunk. */
+  /**
+   * Returns the known holders of the chunk that have not been dropped and have not reported it
+   * missing.
+   */
   holdersLeft(): SessionPeer[] {
     return this.holders.filter((peer) => !peer.dropped && !this.missingAt.has(peer))
   }
 
-  /** Whether an attempt may write to `into` at any moment. */
+  /** Whether an in-flight request writes directly to `into`, and so may modify it at any time. */
   get hasDirect(): boolean {
     for (const attempt of this.attempts.values()) if (attempt.direct) return true
     return false

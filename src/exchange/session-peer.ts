@@ -1,26 +1,31 @@
-/** One provider in a fetch session: its measured speed, and the bytes requested from it. */
+/**
+ * Tracks one provider in a fetch session: its measured speed and the bytes currently requested from
+ * it.
+ */
 import { MAX_CHUNK_BYTES } from '../content/index.js'
 
-// The first window. Large enough to keep a fast peer busy for a round trip, and small enough that a
-// peer which never answers delays only a few chunks.
+// The initial window. It is large enough to keep a fast peer busy for a round trip, and small
+// enough that a peer that never responds delays only a few chunks.
 const WINDOW_START_BYTES = 1024 * 1024
-// A fast peer's window is at least this large, which keeps a local network busy even if the
-// estimate is too low.
+// The minimum window of a fast peer, which keeps a local network busy even if the speed estimate is
+// too low.
 const WINDOW_FLOOR_BYTES = 4 * 1024 * 1024
-// Enough for 1.6 Gbit/s at a round trip of 80 ms.
+// Enough for 1.6 Gbit/s at a round-trip time of 80 ms.
 const WINDOW_MAX_BYTES = 16 * 1024 * 1024
-// A full window is refilled only when it has fallen to this share. Then several requests leave
-// together: they share a packet, a turn of the peer's event loop and a look into its index. It
-// saves the peer a third of its thread wake-ups.
+// A full window is refilled only after it has drained to this fraction. Several requests are then
+// sent together and share a packet, a turn of the peer's event loop and an index lookup. This saves
+// the peer a third of its thread wake-ups.
 const WINDOW_REFILL = 0.75
-// A slow peer's window holds at most this much of its time. More would only delay its chunks.
+// The minimum window of a slow peer covers only this many seconds of transfer, because a larger one
+// would only delay its chunks.
 const WINDOW_FLOOR_SECONDS = 0.25
 
 const RATE_WEIGHT = 0.25
-// Lets the shortest measured round trip grow slowly, because network paths change.
+// Lets the minimum measured round-trip time grow slowly, because network paths change.
 const LATENCY_GROWTH = 1.005
 
-// The expected time of a peer that has only failed so far. All other peers are preferred.
+// The response time assumed for a peer whose requests have all failed so far, so that other peers
+// are preferred.
 const FAILING_PEER_MS = 2_000
 
 const FAILURES_MAX = 3
@@ -32,23 +37,31 @@ export interface RateSample {
   deliveredBefore: number
 }
 
+/** Tracks the speed, request window and failure backoff of one provider in a fetch session. */
 export class SessionPeer {
   readonly peerId: string
   readonly addrs: string[]
   inFlight = 0
   inFlightBytes = 0
   deliveredBytes = 0
-  /** True when the peer is no longer asked in this session. */
+  /** True if the session no longer sends requests to this peer. */
   dropped = false
-  /** False while the peer has not answered anything, so it is unknown what it has. */
+  /**
+   * Whether the peer has responded to any request. Until it does, it is unknown which chunks the
+   * peer has.
+   */
   reached = false
   /**
-   * True when a request to the peer is overdue. It gets one request at a time until it delivers.
+   * True if a request to the peer is overdue. The peer is then limited to one request at a time
+   * until it delivers a chunk.
    */
   suspect = false
-  /** True for another fetcher, which has only a part of the content. It is asked only if no complete provider is left. */
+  /**
+   * True if the peer is another fetcher and has only some of the chunks. It is asked only if no
+   * complete provider is available.
+   */
   isPartial = false
-  /** True once the peer has sent a verified block, or has referred to a helper. */
+  /** True once the peer has sent a verified block or a referral to a helper. */
   hasServed = false
   #full = false
   #failures = 0
@@ -63,7 +76,10 @@ export class SessionPeer {
     this.addrs = addrs
   }
 
-  /** Bandwidth times delay, doubled so that it can grow (as in the start-up phase of BBR). */
+  /**
+   * Maximum number of bytes in flight to this peer. It is twice the bandwidth-delay product, so
+   * that the estimate can grow (as in the startup phase of BBR).
+   */
   get windowBytes(): number {
     if (this.suspect) return 1
     if (this.#bytesPerMs === 0) return WINDOW_START_BYTES
@@ -72,7 +88,10 @@ export class SessionPeer {
     return Math.min(WINDOW_MAX_BYTES, Math.max(floor, wanted))
   }
 
-  /** Whether another request fits the window. One request always does. */
+  /**
+   * Checks whether another request of `bytes` fits in the peer's window. A request always fits if
+   * no other is in flight.
+   */
   hasRoom(bytes: number): boolean {
     if (this.inFlight === 0) return true
     const windowBytes = this.#full ? WINDOW_REFILL * this.windowBytes : this.windowBytes
@@ -80,33 +99,49 @@ export class SessionPeer {
     return !this.#full
   }
 
-  /** Estimated time for a request sent now, in milliseconds. 0 while nothing is known. */
+  /**
+   * Estimates the duration, in milliseconds, of a request sent now. Returns 0 if nothing is known
+   * about the peer yet.
+   */
   expectedMs(bytes: number): number {
     if (this.#bytesPerMs === 0) return this.#failures > 0 || this.suspect ? FAILING_PEER_MS : 0
     return (this.inFlightBytes + bytes) / this.#bytesPerMs + this.#latencyMs
   }
 
+  /**
+   * The peer's smoothed download speed in bytes per second, or 0 until it has delivered a chunk.
+   */
   get bytesPerSecond(): number {
     return this.#bytesPerMs * 1000
   }
 
+  /** Checks whether the peer is backing off and must not be sent requests at `nowMs`. */
   isPaused(nowMs: number): boolean {
     return nowMs < this.#pausedUntilMs
   }
 
+  /**
+   * Records that a request for `bytes` was sent. Returns the sample that {@link delivered} needs to
+   * measure the speed.
+   */
   began(bytes: number, nowMs: number): RateSample {
-    // The time without requests must not count as slowness.
+    // Idle time must not count against the peer's speed.
     if (this.inFlight === 0) this.#deliveredAtMs = nowMs
     this.inFlight++
     this.inFlightBytes += bytes
     return { sentMs: nowMs, deliveredBefore: this.deliveredBytes }
   }
 
+  /** Removes a finished request from the peer's window, whether it succeeded or failed. */
   ended(bytes: number): void {
     this.inFlight--
     this.inFlightBytes -= bytes
   }
 
+  /**
+   * Records a delivered chunk, updates the speed and latency estimates, and resets the failure
+   * backoff.
+   */
   delivered(bytes: number, sample: RateSample, nowMs: number): void {
     const elapsedMs = Math.max(0.05, nowMs - sample.sentMs)
     this.deliveredBytes += bytes
@@ -115,42 +150,57 @@ export class SessionPeer {
     this.#failures = 0
     this.#pausedUntilMs = 0
     this.#latencyMs = Math.min(elapsedMs, this.#latencyMs * LATENCY_GROWTH)
-    // Counts everything that the peer delivered since the request was sent, also for other chunks.
+    // Count everything the peer has delivered since the request was sent, including other chunks.
     const rate = (this.deliveredBytes - sample.deliveredBefore) / elapsedMs
     this.#bytesPerMs =
       this.#bytesPerMs === 0 ? rate : this.#bytesPerMs + RATE_WEIGHT * (rate - this.#bytesPerMs)
     this.#deliveredAtMs = nowMs
   }
 
-  /** When bytes last arrived, or when the first request after a pause was sent. */
+  /**
+   * The time at which the peer last delivered a chunk, or at which it was sent the first request
+   * after being idle.
+   */
   get deliveredAtMs(): number {
     return this.#deliveredAtMs
   }
 
-  /** When any bytes last came from the peer. @param bytes the number that its connection has received */
+  /**
+   * Returns the time at which data was last received from the peer.
+   *
+   * @param bytes the total number of bytes received on the peer's connection so far
+   */
   heardAtMs(bytes: number, nowMs: number): number {
     if (bytes !== this.#heard.bytes) this.#heard = { bytes, atMs: nowMs }
     return this.#heard.atMs
   }
 
-  /** The peer answered without sending a chunk, so it is reachable. */
+  /** Records a response that contained no chunk, which still shows that the peer is reachable. */
   answered(): void {
     this.reached = true
     this.#failures = 0
   }
 
-  /** Pauses the peer, each time for longer. @returns true if it failed too often in a row */
+  /**
+   * Records a failure and pauses requests to the peer with exponential backoff.
+   *
+   * @returns true if the peer has failed too many times in a row
+   */
   failed(nowMs: number): boolean {
     this.#failures++
     this.pause(Math.min(BACKOFF_MS_MAX, BACKOFF_MS * 2 ** (this.#failures - 1)), nowMs)
     return this.#failures >= FAILURES_MAX
   }
 
+  /** Pauses requests to the peer for `ms` milliseconds, unless it is already paused for longer. */
   pause(ms: number, nowMs: number): void {
     this.#pausedUntilMs = Math.max(this.#pausedUntilMs, nowMs + ms)
   }
 
-  /** Lets the peer be asked again. Used when no other provider is left. */
+  /**
+   * Clears the peer's failure state so that it can be asked again. Used when no other provider is
+   * left.
+   */
   revive(): void {
     this.dropped = false
     this.suspect = false
@@ -159,6 +209,6 @@ export class SessionPeer {
   }
 }
 
-/** The size with which the first request for a block of unknown size counts. */
+/** The size, in bytes, assumed for the first request for a block of unknown size. */
 export const SIZE_GUESS_BYTES = 256 * 1024
 export const SIZE_MAX_BYTES = MAX_CHUNK_BYTES

@@ -9,30 +9,39 @@ import type { Job } from './session-job.js'
 import { SessionPeer } from './session-peer.js'
 
 export interface FoundProvider extends PeerAddress {
-  /**
-   * The bytes of the content's first block, if the peer sent them with its answer. Not verified.
-   */
+  /** The unverified bytes of the root block, if the peer included them in its response. */
   root?: Uint8ArrayList
 }
 
-/** The search continues only while chunks are still missing. */
+/**
+ * Searches for peers that provide a CID. The session consumes more results only while chunks are
+ * still missing.
+ */
 export type FindProviders = (cid: CID, options: AbortOptions) => AsyncIterable<FoundProvider>
 
 export interface SessionProvidersComponents {
   reputation: Reputation
   findProviders: FindProviders
-  /** Called when a provider has joined or a search has ended. */
+  /** Called when a provider has been added or a search has finished. */
   onChange(): void
-  /** Called for a provider that sent the first block, before `onChange`. */
+  /** Called before `onChange` if a provider included the root block in its response. */
   onRoot(peer: SessionPeer, root: Uint8ArrayList): void
 }
 
-// More peers at the same time don't make a fetch faster. The others wait until one is dropped.
+// Using more peers at once does not speed up a fetch. Additional providers are kept in reserve
+// until one is dropped.
 const PEERS_MAX = 12
 const LOOKUPS_MAX = 4
-/** A provider can invent any number of helpers. None is added to this many peers. */
+/**
+ * No more helpers are added once the session has this many peers, because a provider can make up
+ * any number of helpers.
+ */
 const PEERS_WITH_HELPERS_MAX = 256
 
+/**
+ * Manages the set of providers of one fetch session. It searches for providers, limits how many are
+ * used at once, and replaces dropped providers from a reserve.
+ */
 export class SessionProviders {
   readonly #components: SessionProvidersComponents
   readonly #root: CID
@@ -50,27 +59,30 @@ export class SessionProviders {
     this.#signal.addEventListener('abort', () => this.continueSearches(), { once: true })
   }
 
-  /** All providers that the session has used, including dropped ones. */
+  /** Returns all providers that the session has used, including dropped ones. */
   all(): IterableIterator<SessionPeer> {
     return this.#peers.values()
   }
 
-  /** Ids of all providers that were found, reachable or not. */
+  /** The ids of all providers found so far, whether or not they are reachable. */
   known = new Set<string>()
 
-  /** Whether more providers may join without a new search. */
+  /** Whether a search is still running and may find more providers. */
   get mayFindMore(): boolean {
     return this.#searching
   }
 
-  /** The number of providers that may be asked for any chunk. */
+  /** Number of complete providers that have not been dropped, and so can be asked for any chunk. */
   get usable(): number {
     let count = 0
     for (const peer of this.#peers.values()) if (!peer.dropped && !peer.isPartial) count++
     return count
   }
 
-  /** Searches for providers of the root. They join as they are found. */
+  /**
+   * Starts a search for providers of the root CID. Providers are added to the session as they are
+   * found.
+   */
   search(): void {
     if (this.#searching || this.#signal.aborted) return
     this.#searching = true
@@ -80,14 +92,14 @@ export class SessionProviders {
     })
   }
 
-  /** Continues the paused searches, because chunks are still missing. */
+  /** Resumes all paused provider searches. Called when chunks are still missing. */
   continueSearches(): void {
     for (const resume of this.#pausedSearches.splice(0)) resume()
   }
 
   /**
-   * Searches for providers of a single chunk. Returns `undefined` if enough such searches are
-   * running.
+   * Searches for providers of a single chunk. Returns `undefined` if the limit on concurrent chunk
+   * searches has been reached.
    */
   lookup(cid: CID): Promise<void> | undefined {
     if (this.#lookups >= LOOKUPS_MAX || this.#signal.aborted) return undefined
@@ -97,7 +109,10 @@ export class SessionProviders {
     })
   }
 
-  /** Returns these connected peers, without untrusted ones. They join however many providers there are already. */
+  /**
+   * Adds the given connected peers to the session and returns them, skipping untrusted peers. The
+   * limit on the number of providers does not apply.
+   */
   named(peerIds: readonly string[]): SessionPeer[] {
     return peerIds.flatMap((peerId) => {
       this.known.add(peerId)
@@ -108,7 +123,10 @@ export class SessionProviders {
     })
   }
 
-  /** Returns the peer that a provider has referred to, or undefined if it can't be used. */
+  /**
+   * Returns the session's entry for a helper that a provider referred to, creating it if necessary.
+   * Returns undefined if the helper is untrusted or the session has too many peers.
+   */
   helper({ peerId, addrs }: PeerAddress): SessionPeer | undefined {
     if (!this.#components.reputation.trusted(peerId)) return undefined
     const known = this.#peers.get(peerId)
@@ -120,20 +138,26 @@ export class SessionProviders {
     return peer
   }
 
+  /**
+   * Stops sending requests to a provider and replaces it with one from the reserve, if there is
+   * one.
+   */
   drop(peer: SessionPeer): void {
     peer.dropped = true
     const next = this.#reserve.shift()
     if (next !== undefined) this.#join(next)
   }
 
-  /** Lets unreachable providers be asked again, but not those that misbehaved. */
+  /**
+   * Re-enables providers that were dropped for being unreachable, but not those that misbehaved.
+   */
   revive(): void {
     for (const peer of this.#peers.values()) {
       if (peer.dropped && this.#components.reputation.trusted(peer.peerId)) peer.revive()
     }
   }
 
-  /** The error for a chunk that did not arrive within `stallTimeoutMs`. */
+  /** Builds the error for a chunk that did not arrive within `stallTimeoutMs`. */
   timeoutError(
     { cid, lastError: cause }: Job,
     stallTimeoutMs: number,
@@ -172,13 +196,14 @@ export class SessionProviders {
         this.#join(provider)
         if (!first) continue
         first = false
-        // Most small files are complete before a second provider could be found, so the search
-        // pauses here.
+        // Pause the search here, because most small files are complete before a second provider
+        // could be found.
         await new Promise<void>((resolve) => this.#pausedSearches.push(resolve))
         if (signal.aborted) break
       }
     } catch {
-      // A failed search found no providers. The fetch fails by its own timeout if none join.
+      // Treat a failed search as having found no providers. If none are added, the fetch fails with
+      // its own timeout.
     }
   }
 

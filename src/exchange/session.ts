@@ -1,13 +1,22 @@
 /**
- * Fetches chunks from several providers at once, and verifies each chunk.
+ * Fetches chunks from several providers in parallel and verifies each chunk against its CID.
  *
- * Each missing chunk is a job. Jobs wait in the order of their calls, and go to the provider that is expected to deliver
- * first, within a window that follows its measured speed. A provider may refer a job to a helper, which is another fetcher.
- * One timer notices what doesn't happen: it hedges overdue requests, reviews the helpers, searches again, and ends jobs that
- * time out.
+ * Each missing chunk is a job. Jobs are queued in the order they were requested, and each is
+ * assigned to the provider that is expected to deliver it first. Every provider has a request
+ * window that follows its measured speed, so fast providers get most of the work and a slow one
+ * holds up only a few chunks. A provider may refer a job to a helper, which is another peer
+ * fetching the same chunk.
  *
- * Invariants: a job is queued, has running attempts, or is being verified. At most one attempt writes to its buffer, and none
- * after the job has settled. Only verified bytes are returned or offered.
+ * Providers are untrusted and can disappear at any time, so the session never relies on a response
+ * arriving. A single periodic timer handles everything that depends on elapsed time: it hedges
+ * overdue requests to a second peer, cancels requests to slow helpers, repeats the provider search,
+ * and fails jobs that have timed out.
+ *
+ * Invariants:
+ * - An unsettled job is queued, has requests in flight, or is being verified.
+ * - At most one request at a time writes directly to a job's buffer, and none does after the job
+ *   has settled.
+ * - Only verified bytes are returned to the caller or offered to other peers.
  */
 import { setMaxListeners } from 'node:events'
 import type { CID } from 'multiformats/cid'
@@ -29,54 +38,83 @@ export interface FetchSessionComponents {
   client: Pick<ChunkClient, 'retrieve' | 'retrieveInto' | 'receivedBytes'>
   hashes: Pick<HashPool, 'digest'>
   reputation: Reputation
-  /** Without it, nothing is offered, and no provider may refer to a helper. */
+  /**
+   * Enables sharing with peers outside the cluster. If omitted, no chunks are offered and providers
+   * can't send referrals.
+   */
   strangers?: Strangers
   log?: Log
 }
 
-/** The peers outside of the cluster, which are the only ones with which a fetch is shared. */
+/**
+ * Identifies and connects to peers outside the cluster, which are the only peers that a fetch
+ * shares chunks with.
+ */
 export interface Strangers {
   isStranger(peerId: string): boolean
   isConnected(peerId: string): boolean
-  /** Remembers multiaddrs, so that the peer can be dialled by its id. */
+  /** Stores the peer's multiaddrs so that it can be dialled by its id. */
   learn(peerId: string, addrs: readonly string[]): Promise<void>
 }
 
-/** How a fetch outlasts the loss of a provider that has already served it, for example because a cable is out. */
+/**
+ * Controls how long a fetch waits for a provider that has already served it and then becomes
+ * unreachable, for example because a cable was unplugged.
+ */
 export interface OutagePolicy {
-  /** Replaces `stallTimeoutMs` while such a provider may still have the chunk. */
+  /**
+   * The timeout used instead of `stallTimeoutMs` while an unreachable provider may still have the
+   * chunk.
+   */
   timeoutMs: number
-  /** Called once for each outage that has lasted a few seconds. */
+  /** Called once per outage, after it has lasted a few seconds. */
   onOutage(): void
 }
 
-/** Why the cluster expects that a content can't be read. */
+/** The reason why the cluster expects a file to be unreadable. */
 export interface Unreadable {
-  /** Peer ids of its holders that don't answer. */
+  /** The peer ids of the file's holders that are not responding. */
   away: readonly string[]
   error: DpsError
 }
 
 export interface FetchSessionInit extends RequestIds {
-  /** The content to which all chunks belong. Its providers are asked for each chunk first. */
+  /**
+   * The root CID that all chunks belong to. Its providers are the first to be asked for each chunk.
+   */
   root: CID
   findProviders: FindProviders
   /**
-   * Called while nothing arrives. If it gives a reason, and no other peer has the chunk, the fetch fails with it after
-   * a moment. Only a `stallTimeoutMs` above the default is waited for then. @default no reason
+   * Checks whether the file is known to be unreadable. It is polled while no data arrives. If it
+   * returns a reason and no other peer has the chunk, the fetch fails with that error after a short
+   * delay. The fetch only waits for the full `stallTimeoutMs` if that is set above its default.
+   * @default no reason
    */
   whyUnreadable?: () => Promise<Unreadable | undefined>
-  /** Says how the node has looked for peers, if it has none. It becomes the hint of a timeout. @default nothing */
+  /**
+   * Describes how the node has searched for peers, if it is not connected to any. The text is used
+   * as the hint of a timeout error.
+   * @default nothing
+   */
   whyNoPeers?: () => string | undefined
-  /** A fetch fails if no peer sends a byte for this long. @default 30_000 */
+  /**
+   * Idle timeout. A fetch fails if no peer sends any data for this long.
+   * @default 30_000
+   */
   stallTimeoutMs?: number
-  /** @default an outage is a stall like any other */
+  /**
+   * How long to wait for a provider that becomes unreachable during the fetch.
+   * @default an outage is treated like any other stall
+   */
   outage?: OutagePolicy | undefined
-  /** Deadline of one request to one peer. @default 120_000 */
+  /**
+   * Timeout for a single request to a peer.
+   * @default 120_000
+   */
   requestTimeoutMs?: number
   /**
-   * A request is overdue after three times its expected duration, but not before this time. Another
-   * peer is then asked too.
+   * Minimum delay before a request is hedged. A request that takes three times its expected
+   * duration, and at least this long, is also sent to another peer.
    * @default 150
    */
   hedgeMsMin?: number
@@ -84,16 +122,26 @@ export interface FetchSessionInit extends RequestIds {
 
 const TICK_MS = 50
 const STALL_TIMEOUT_MS = 30_000
-/** Interval of the calls of `whyUnreadable`. */
+/** Interval between calls to `whyUnreadable`. */
 const WHY_EVERY_MS = 500
-/** A holder that is known to be away gets this long to connect, because it may have just started. */
+/**
+ * How long to wait for a holder that is believed to be offline, in case it has only just started.
+ */
 const AWAY_WAIT_MS = 1_000
-/** The same while a request to it is running. */
+/**
+ * How long to wait for a holder that is believed to be offline while a request to it is in flight.
+ */
 const AWAY_REQUEST_WAIT_MS = 3_000
 const OUTAGE_NOTICE_MS = 5_000
-/** If the publisher's file has changed, other peers get this long to send the chunk. */
+/**
+ * How long other peers have to supply a chunk after the publisher reports that its file has
+ * changed.
+ */
 const CHANGED_WAIT_MS = 2_000
-/** For smaller chunks, a referral would cost about as much as it saves. */
+/**
+ * Minimum chunk size, in bytes, for referrals. For smaller chunks, a referral would cost about as
+ * much as it saves.
+ */
 const SHARED_BYTES_MIN = 32 * 1024
 const HEDGE_FACTOR = 3
 // The expected duration for a peer that has not been measured yet.
@@ -101,23 +149,23 @@ const UNKNOWN_EXPECTED_MS = 200
 const HEDGES_MAX = 16
 const SEARCH_BACKOFF_MS = 500
 const SEARCH_BACKOFF_MS_MAX = 5_000
-// During a long fetch, new providers may appear.
+// The search is repeated at this interval, because new providers may appear during a long fetch.
 const SEARCH_AGAIN_MS = 30_000
-// Waiting for a busy peer is better than asking one that would take more than this many times as
-// long.
+// A job waits for a busy peer rather than use an idle one that would be slower by more than this
+// factor.
 const SLOWER_FACTOR = 2
 
 /**
- * One session fetches the chunks of one root. `fetch` may be called for many chunks at once. They
- * are requested in the order of the calls, and spread over the providers by their measured speed.
+ * Fetches the chunks of one root CID. `fetch` can be called concurrently for many chunks. They are
+ * requested in call order and distributed across the providers according to their measured speed.
  *
- * A provider that fails is paused, then dropped. One that sends wrong bytes or breaks the protocol
- * is dropped at once, and its reputation suffers. Its chunks are requested from others. `fetch`
- * itself fails with
+ * A provider that fails is paused, and dropped if it keeps failing. A provider that sends corrupt
+ * data or violates the protocol is dropped immediately and loses reputation. Its chunks are then
+ * requested from other providers. `fetch` itself fails with
  * - NOT_FOUND if no provider that has the chunk was found in time;
  * - UNAVAILABLE if providers are known but sent nothing;
- * - DATA_LOSS with the reason SOURCE_CHANGED if the file of a temporary publisher has changed;
- * - the error of `whyUnreadable`;
+ * - DATA_LOSS with the reason SOURCE_CHANGED if a temporary publisher's file has changed;
+ * - the error returned by `whyUnreadable`;
  * - `signal.reason` when aborted.
  *
  * A failed fetch is not retried, and may leave unverified bytes in `into`.
@@ -129,14 +177,17 @@ export class FetchSession {
   readonly #providers: SessionProviders
   readonly #helpers: SessionHelpers
   readonly #closing = new AbortController()
-  /** Chunks that are still missing, in the order requested. */
+  /** The jobs of all chunks that are still missing, in request order. */
   readonly #jobs = new Set<Job>()
-  /** Jobs without a running request, in the order requested. */
+  /** The jobs that are waiting to be assigned to a peer, in request order. */
   readonly #queue: Job[] = []
   readonly #used = new Set<string>()
   #nextOrder = 0
   #hedges = 0
-  /** A block of unknown size counts like the last one, so that many manifests of small files fit into a window. */
+  /**
+   * The size assumed for a block of unknown size. It is the size of the previous such block, so
+   * that many manifests of small files fit in one window.
+   */
   #guessedBytes = SIZE_GUESS_BYTES
   #timer: NodeJS.Timeout | undefined
   #pumping = false
@@ -174,11 +225,12 @@ export class FetchSession {
   }
 
   /**
-   * Returns the verified bytes of a chunk. If `into` is given, they are written to its start, and
-   * the returned array is a view on it. `into` must not be reused before this settles. If it is
-   * shared memory, worker threads compute the hash.
+   * Fetches a chunk and returns its verified bytes. If `into` is given, the bytes are written to
+   * the start of it and the result is a view of it. `into` must not be reused until the promise
+   * settles. If it is shared memory, the hash is computed on a worker thread.
    *
-   * @throws INVALID_ARGUMENT if `into` is too small, CANCELLED after {@link close}, and the errors named above
+   * @throws INVALID_ARGUMENT if `into` is too small, CANCELLED after {@link close}, and the errors
+   *   listed on the class
    */
   fetch(
     ref: ChunkRef,
@@ -214,7 +266,8 @@ export class FetchSession {
         },
       })
       if (signal !== undefined) {
-        // The chunks of a file often share one signal. Without this, Node.js warns about a leak.
+        // The chunks of a file often share one signal, which would otherwise trigger Node.js's
+        // listener leak warning.
         setMaxListeners(0, signal)
         signal.addEventListener('abort', onAbort, { once: true })
       }
@@ -222,12 +275,12 @@ export class FetchSession {
     })
   }
 
-  /** The ids of the peers that sent verified chunks. */
+  /** Returns the ids of the peers that have sent verified chunks. */
   peers(): string[] {
     return [...this.#used]
   }
 
-  /** Cancels all running fetches. */
+  /** Closes the session and cancels all fetches in progress. */
   close(): void {
     if (this.#closing.signal.aborted) return
     this.#closing.abort(closed())
@@ -251,7 +304,7 @@ export class FetchSession {
     this.#providers.search()
   }
 
-  /** Assigns waiting jobs to peers with a free window, in order. */
+  /** Assigns queued jobs, in order, to peers whose request window has capacity. */
   #pump(): void {
     if (this.#pumping || this.#closing.signal.aborted) return
     this.#pumping = true
@@ -262,7 +315,8 @@ export class FetchSession {
       if (peer === undefined) {
         at++
         this.#lookUpIfMissing(job)
-        // The other jobs have the same peers to choose from, unless only some have this chunk.
+        // The remaining jobs would choose from the same peers, unless this chunk is available from
+        // only some of them.
         if (job.missingAt.size + job.holders.length === 0) break
         continue
       }
@@ -272,7 +326,10 @@ export class FetchSession {
     this.#pumping = false
   }
 
-  /** Returns the fastest free peer, or nothing if waiting for a much faster busy one is better. */
+  /**
+   * Returns the fastest peer that can take the job now, or undefined if there is none or it is
+   * better to wait for a much faster busy peer.
+   */
   #choose(job: Job, nowMs: number): SessionPeer | undefined {
     let best: SessionPeer | undefined
     let bestMs = Number.POSITIVE_INFINITY
@@ -296,7 +353,10 @@ export class FetchSession {
       : undefined
   }
 
-  /** Returns the peers that may be asked for a chunk now: its known holders, or else complete providers, or else other fetchers. */
+  /**
+   * Returns the peers that can be asked for a chunk now. Known holders are preferred, then complete
+   * providers, then other fetchers.
+   */
   #candidates(job: Job, nowMs: number): SessionPeer[] {
     const holders = job.holdersLeft()
     const ready = (holders.length > 0 ? holders : [...this.#providers.all()]).filter(
@@ -306,7 +366,7 @@ export class FetchSession {
     return complete.length > 0 ? complete : ready
   }
 
-  /** If none of the root's providers has the chunk, searches for providers of the chunk itself. */
+  /** Searches for providers of the chunk itself if none of the root's providers has it. */
   #lookUpIfMissing(job: Job): void {
     if (this.#providers.mayFindMore || job.lookup !== 'none' || this.#hasCandidate(job)) return
     const looking = this.#providers.lookup(job.cid)
@@ -318,7 +378,10 @@ export class FetchSession {
     })
   }
 
-  /** Whether a provider is left that may have the chunk. It may be paused or busy now. */
+  /**
+   * Checks whether any remaining provider may have the chunk, including providers that are
+   * currently paused or busy.
+   */
   #hasCandidate(job: Job): boolean {
     for (const peer of this.#providers.all()) {
       if (this.#unreadable?.away.includes(peer.peerId)) continue
@@ -364,7 +427,12 @@ export class FetchSession {
     )
   }
 
-  /** @returns the bytes, or their number if they are in the job's buffer, or the helper that the peer refers to */
+  /**
+   * Sends one request for a job's chunk.
+   *
+   * @returns the bytes, the byte count if they were written to the job's buffer, or the address of
+   *   the helper that the peer referred to
+   */
   async #request(job: Job, attempt: Attempt): Promise<Uint8ArrayList | number | PeerAddress> {
     const { client, strangers } = this.#components
     const { peer, controller, direct, hedge, isReferred, sample } = attempt
@@ -383,12 +451,15 @@ export class FetchSession {
     return client.retrieveInto(peerId, job.cid, into, { ...options, terms, isReferred })
   }
 
-  /** Whether the chunk is offered if it comes from this peer. */
+  /** Checks whether the chunk will be offered to other peers if this peer supplies it. */
   #isOffered(job: Job, { peerId }: SessionPeer): boolean {
     return job.offer !== undefined && this.#components.strangers?.isStranger(peerId) === true
   }
 
-  /** Whether the chunk is also large enough for other fetchers to be referred to. */
+  /**
+   * Checks whether the chunk will be offered to other peers and is large enough for referrals to be
+   * worthwhile.
+   */
   #isShared(job: Job, peer: SessionPeer): boolean {
     return job.countedBytes >= SHARED_BYTES_MIN && this.#isOffered(job, peer)
   }
@@ -400,7 +471,8 @@ export class FetchSession {
     else {
       peer.delivered(sizeBytes, sample, now)
       this.#components.reputation.delivered(peer.peerId, sizeBytes, peer.bytesPerSecond)
-      // The smoothed speed begins with that of small manifests, which is far too low.
+      // The smoothed speed starts out far too low, because the first samples come from small
+      // manifests.
       const bytesPerMs = Math.max(peer.bytesPerSecond / 1000, sizeBytes / (now - sample.sentMs))
       if (this.#isShared(job, peer)) this.#helpers.noteProviderSpeed(bytesPerMs)
     }
@@ -410,7 +482,10 @@ export class FetchSession {
     this.#received(job, received)
   }
 
-  /** Asks the helper that a provider has named. If it can't be used, the job waits for a provider again. */
+  /**
+   * Handles a referral by requesting the chunk from the helper. If the helper can't be used, the
+   * job is queued for a provider again.
+   */
   #referred(job: Job, provider: SessionPeer, address: PeerAddress): void {
     provider.answered()
     provider.hasServed = true
@@ -429,7 +504,7 @@ export class FetchSession {
     }
   }
 
-  /** A provider sent the content's first block when it was asked whether it has the content. */
+  /** Handles a root block that a provider included in its response to the provider search. */
   #onRoot(peer: SessionPeer, root: Uint8ArrayList): void {
     peer.answered()
     for (const job of this.#jobs) {
@@ -443,12 +518,15 @@ export class FetchSession {
 
   #received(job: Job, received: Received): void {
     if (job.settled) return
-    // A second answer waits until the first one is verified.
+    // A second response has to wait until the first one has been verified.
     if (job.verifying) job.spares.push(received)
     else void this.#verify(job, received)
   }
 
-  /** Joins the bytes in `into`, or in a new buffer while another attempt may write to `into`. */
+  /**
+   * Concatenates the received buffers into `into`, or into a new buffer if another request may
+   * still write to `into`.
+   */
   #joinPieces(job: Job, { pieces, sizeBytes }: Received): Uint8Array {
     const { into } = job
     if (pieces === undefined) return into!.subarray(0, sizeBytes)
@@ -472,13 +550,13 @@ export class FetchSession {
         const digest = await this.#components.hashes.digest(bytes)
         matches = compareDigests(digest, digestOf(job.cid)) === 0
       } catch (error) {
-        // Our own hashing failed, which is not the peer's fault.
+        // Hashing failed locally, which is not the peer's fault.
         return this.#fail(job, error)
       } finally {
         job.verifying = false
       }
-      // The job was given up meanwhile. The buffer may be in use for another chunk, so a mismatch
-      // proves nothing about the peer.
+      // The job was abandoned during hashing. Its buffer may already hold another chunk, so a
+      // mismatch proves nothing about the peer.
       if (job.settled) return
       if (matches) {
         this.#used.add(peer.peerId)
@@ -507,7 +585,7 @@ export class FetchSession {
         case 'DATA_LOSS':
         case 'RESOURCE_EXHAUSTED':
         case 'INVALID_ARGUMENT':
-          // The peer answered correctly that it can't provide this chunk.
+          // This is a valid response: the peer can't provide this chunk.
           peer.answered()
           job.missingAt.add(peer)
           job.refusedBy.add(peer)
@@ -554,8 +632,8 @@ export class FetchSession {
     if (queued !== -1) this.#queue.splice(queued, 1)
     const now = performance.now()
     for (const attempt of job.attempts.values()) {
-      // The request was overtaken by another one, and the peer has delivered nothing since it was
-      // sent.
+      // Count a failure if another request overtook this one and the peer has delivered nothing
+      // since it was sent.
       const silent = attempt.peer.deliveredAtMs <= attempt.sample.sentMs
       const isFirst = !attempt.hedge && !attempt.isReferred
       if (bytes !== undefined && isFirst && this.#overdue(attempt, now) && silent) {
@@ -567,8 +645,8 @@ export class FetchSession {
       clearInterval(this.#timer)
       this.#timer = undefined
     }
-    // No attempt writes to `into` any more, so bytes that were verified in another buffer are
-    // copied there.
+    // No request writes to `into` any more, so bytes that were verified in another buffer can now
+    // be copied there.
     const { into } = job
     if (bytes === undefined || into === undefined || bytes.buffer === into.buffer) {
       job.settle(bytes, reason)
@@ -587,7 +665,7 @@ export class FetchSession {
     return nowMs - attempt.sample.sentMs > limit
   }
 
-  /** Runs regularly, to notice peers that don't answer. */
+  /** Runs periodically to detect unresponsive peers, hedge slow requests and enforce timeouts. */
   #tick(): void {
     const now = performance.now()
     this.#providers.continueSearches()
@@ -614,7 +692,10 @@ export class FetchSession {
       attempt.controller.abort(new DpsError('CANCELLED', 'the helper is too slow'))
   }
 
-  /** Whether a provider that has served this fetch before may still have the chunk, and is worth waiting for. */
+  /**
+   * Checks whether the job should wait out an outage, because a provider that has already served
+   * this fetch may still have the chunk.
+   */
   #awaitsReturn(job: Job): boolean {
     if (this.#init.outage === undefined || job.hasFallback) return false
     const { reputation } = this.#components
@@ -627,7 +708,10 @@ export class FetchSession {
     )
   }
 
-  /** An outage begins when the peers fall silent, and ends only with a chunk. */
+  /**
+   * Reports an outage once the peers have stopped sending data. The outage lasts until the next
+   * chunk arrives, and is reported only once.
+   */
   #reportOutage(silentMs: number): void {
     if (this.#isInOutage || silentMs < OUTAGE_NOTICE_MS) return
     this.#isInOutage = [...this.#jobs].some((job) => this.#awaitsReturn(job))
@@ -648,7 +732,8 @@ export class FetchSession {
   #failChanged(nowMs: number): void {
     for (const job of this.#queue.filter(({ changedAtMs }) => changedAtMs !== undefined)) {
       if (nowMs - job.changedAtMs! < CHANGED_WAIT_MS || this.#hasCandidate(job)) continue
-      // Any peer can make that claim.
+      // Any peer can claim that the file has changed, so keep waiting for a provider that has
+      // served this fetch.
       if (this.#awaitsReturn(job)) continue
       const what = 'the publisher has changed or removed the file since it was published'
       const hint = 'ask them to publish it again, and use the new ticket'
@@ -656,7 +741,10 @@ export class FetchSession {
     }
   }
 
-  /** Fails the jobs that only absent holders could serve. Other peers are searched first, because they may have a cache. */
+  /**
+   * Fails the jobs that only offline holders could serve. The swarm is searched first, because
+   * another peer may have cached the chunk.
+   */
   #failUnreadable(nowMs: number, silentMs: number): void {
     if (nowMs - this.#askedWhyMs >= WHY_EVERY_MS) {
       this.#askedWhyMs = nowMs
@@ -676,8 +764,9 @@ export class FetchSession {
   }
 
   /**
-   * On slow connections, bytes of an incomplete chunk count as progress too. They count only while
-   * requests to the peer run, because they may be answers that it has no such chunk.
+   * Returns the time at which the fetch last made progress. Bytes of an incomplete chunk count as
+   * progress, which matters on slow connections. They count only while requests to the peer are in
+   * flight, because they might just be "not found" responses.
    */
   #lastProgressMs(nowMs: number): number {
     const { client } = this.#components
@@ -713,7 +802,7 @@ export class FetchSession {
       this.#searchBackoffMs = Math.min(SEARCH_BACKOFF_MS_MAX, 2 * this.#searchBackoffMs)
       this.#providers.revive()
       for (const job of this.#queue) {
-        // Peers that did not have the chunk then may have it now.
+        // Peers that did not have the chunk earlier may have it now.
         if (job.lookup === 'done') job.lookup = 'none'
         job.missingAt.clear()
       }

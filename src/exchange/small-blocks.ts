@@ -1,15 +1,18 @@
-/** Reads the blocks for the reply to a `retrieve-many` request. */
+/** Reads the blocks for the response to a `retrieve-many` request. */
 import { type AbortOptions, batches } from '../base/index.js'
 import type { Digest } from '../content/index.js'
 import { SMALL_BLOCK_BYTES_MAX } from './protocol.js'
 
-/** Number of blocks that are read at the same time. */
+/** Maximum number of blocks that are read concurrently. */
 const READS_AT_ONCE = 32
 
-/** The part of a chunk store from which blocks are served. */
+/** The subset of the chunk store interface that is needed to serve blocks to peers. */
 export interface BlockReader {
   get(digest: Digest, options: AbortOptions): Promise<{ bytes: Uint8Array } | undefined>
-  /** Returns the size of each block without reading it, or undefined for one that is missing. */
+  /**
+   * Returns the size of each block without reading its data, or undefined for a block that is
+   * missing.
+   */
   info(
     digests: readonly Digest[],
     options: AbortOptions,
@@ -17,16 +20,20 @@ export interface BlockReader {
 }
 
 interface SmallBlocksOptions {
-  /** For each digest, whether the peer may read it. The others are reported as missing, and are not looked up. */
+  /**
+   * Whether the peer is allowed to read each digest. Unreadable blocks are reported as missing
+   * without being looked up.
+   */
   mayRead: readonly boolean[]
-  /** Maximum total size in bytes. */
+  /** Maximum total size of the returned blocks, in bytes. */
   limit: number
   signal: AbortSignal
 }
 
 /**
- * Returns the blocks one after the other, and for each digest its size in the body and whether it is missing. A block
- * that is too large, doesn't fit or can't be read has the size 0, and is not reported as missing.
+ * Reads the requested blocks and concatenates them into one body. Also returns, for each digest,
+ * the block's size in the body and whether it is missing. A block that is too large, does not fit
+ * within the limit or can't be read has size 0, but is not reported as missing.
  */
 export async function readSmallBlocks(
   store: BlockReader,
@@ -36,7 +43,8 @@ export async function readSmallBlocks(
   const missing = mayRead.map((isReadable) => !isReadable)
   const blocks = digests.map((): Uint8Array | undefined => undefined)
   const readable = [...digests.keys()].filter((at) => mayRead[at])
-  // The sizes come first, so that a request can't make this peer read more than it was granted.
+  // Look up the sizes first, so that a request can't make this node read more bytes than it was
+  // granted.
   const infos = await store
     .info(
       readable.map((at) => digests[at]!),

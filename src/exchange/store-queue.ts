@@ -1,6 +1,6 @@
 /**
- * Sends chunks to the disk of one peer. Chunks that wait at the same time share messages, so that
- * many small ones cost few round trips.
+ * Queues chunks for storage on one peer. Chunks that are queued at the same time are batched into
+ * shared messages, so that many small chunks need only a few round trips.
  */
 
 import { type AbortOptions, Batcher, firstUpTo } from '../base/index.js'
@@ -9,30 +9,48 @@ import type { NewChunk } from '../store/index.js'
 import { STORE_CHUNKS_MAX } from './codec.js'
 
 /**
- * Bytes that are sent and not answered yet. Below the server's limit, at which it would stop
- * reading other requests too.
+ * Maximum number of bytes sent but not yet acknowledged. This is below the server's limit, at which
+ * the server would stop reading all other requests as well.
  */
 const WINDOW_BYTES = 12 * 1024 * 1024
 const MESSAGES_MAX = 12
-/** While this many messages are unanswered, small chunks wait, so that several of them share a message. */
+/**
+ * Once this many messages are in flight, small chunks are held back so that several of them can
+ * share one message.
+ */
 const SMALL_MESSAGES_MAX = 2
-/** A message takes no further chunk at this size. Smaller than the window, to fill it evenly. */
+/**
+ * Target size of a message in bytes. No more chunks are added beyond it. It is smaller than the
+ * window so that the window fills evenly.
+ */
 const MESSAGE_BYTES = 1024 * 1024
-/** Further room in a message, so that the manifest of a file goes with its last chunks. */
+/**
+ * Extra bytes allowed in a message, so that a file's manifest can be sent together with its last
+ * chunks.
+ */
 const MANIFEST_BYTES = 1024
 
-/** Chunks that one peer has taken, and that may not be on its disk yet. */
+/** Tracks chunks that a peer has accepted but may not have written to disk yet. */
 export interface Unsynced {
-  /** The ids of the peer's processes that took the chunks. Each restart has a new id. */
+  /**
+   * The run ids of the peer processes that accepted the chunks. The run id changes on every
+   * restart.
+   */
   readonly runIds: Set<string>
 }
 
 export interface StoreOptions extends AbortOptions {
-  /** Lets the peer answer before its disk has the chunks. The caller must then pass this to `ChunkClient.sync`. */
+  /**
+   * If set, the peer responds before the chunks are on its disk. The caller must later pass this
+   * object to `ChunkClient.sync`.
+   */
   unsynced?: Unsynced | undefined
-  /** See `ChunkPutOptions.isBackground`. It must be the same for all chunks of a lease. */
+  /**
+   * Marks the chunks as part of a background write (see `ChunkPutOptions.isBackground`). Must be
+   * the same for all chunks of a lease.
+   */
   isBackground?: boolean | undefined
-  /** Of the request that writes the chunks, for the peer's log. */
+  /** The ids of the request that is writing the chunks, for use in the peer's log. */
   ids?: RequestIds | undefined
 }
 
@@ -46,16 +64,20 @@ interface Waiting {
   ids: RequestIds | undefined
 }
 
-/** Sends one message. Tells for each chunk whether it was new. */
+/** Sends one `store` message and reports, for each chunk, whether it was new to the peer. */
 export type SendChunks = (
   lease: string,
   chunks: readonly NewChunk[],
   unsynced: Unsynced | undefined,
-  /** False once nobody wants to wait for room on the peer's disk. */
+  /** Returns false once no caller is willing to wait for free space on the peer's disk. */
   mayWait: () => boolean,
   ids: RequestIds,
 ) => Promise<boolean[]>
 
+/**
+ * Batches the chunks to be stored on one peer into messages, and limits the number of messages and
+ * bytes in flight.
+ */
 export class StoreQueue {
   readonly #send: SendChunks
   readonly #batcher = new Batcher<Waiting, boolean>({
@@ -63,9 +85,9 @@ export class StoreQueue {
     choose: (waiting) => this.#nextMessage(waiting),
     handle: (batch) => this.#sendMessage(batch),
   })
-  /** The chunks that wait or are not answered. */
+  /** Number of chunks that are queued or in flight. */
   #chunks = 0
-  /** The messages that are not answered, and their size. */
+  /** Number of messages in flight, followed by their total size in bytes. */
   #messages = 0
   #bytes = 0
 
@@ -73,11 +95,15 @@ export class StoreQueue {
     this.#send = send
   }
 
+  /** Whether no chunks are queued or in flight. */
   get isIdle(): boolean {
     return this.#chunks === 0
   }
 
-  /** Resolves when the chunk is on the peer's disk: true if it was new there. It isn't sent after `signal` has aborted. */
+  /**
+   * Queues a chunk and resolves once it is on the peer's disk. The result is true if the chunk was
+   * new to the peer. The chunk is not sent if `signal` is aborted while it is queued.
+   */
   add(lease: string, chunk: NewChunk, options: StoreOptions): Promise<boolean> {
     const { signal, unsynced, isBackground, ids } = options
     const sizeBytes = chunk.bytes.byteLength
@@ -85,7 +111,10 @@ export class StoreQueue {
     return this.#batcher.add({ lease, unsynced, chunk, signal, isBackground, ids, sizeBytes })
   }
 
-  /** The first chunk, and the next ones that can share its message. */
+  /**
+   * Selects the chunks for the next message: the first queued chunk and any others that can be sent
+   * with it.
+   */
   #nextMessage(waiting: readonly Waiting[]): Waiting[] {
     const aborted = waiting.filter(({ signal }) => signal?.aborted)
     if (aborted.length > 0) return aborted

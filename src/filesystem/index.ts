@@ -1,8 +1,10 @@
 /**
  * Describes the storage that a folder is on.
  *
- * Goals: sync and the store notice by one rule that a pool or a network share has lost a disk.
- * Non-goals: deciding what to do about it.
+ * Goals: sync and the store use the same rule to detect that a pool or a network share has lost a
+ * disk.
+ *
+ * Non-goals: deciding how to react to the loss.
  */
 export { type DiskLayout, hasLostPart } from './layout.js'
 export { allMountPoints } from './mount-points.js'

@@ -1,24 +1,37 @@
-/** Compares two layouts of a file system. Pure. */
+/** Compares two layouts of a file system, without any I/O. */
 
-/** Describes the storage that a folder is on. It stays the same across a reboot. */
+/** Describes the storage that a folder is on. The description is stable across reboots. */
 export interface DiskLayout {
-  /** The type of the file system, as in statfs(2). 0 if it is unknown. */
+  /** File system type as reported by statfs(2), or 0 if unknown. */
   type: number
-  /** The size of the file system, in its own unit. 0 if it is unknown, or says nothing about disks. */
+  /**
+   * Size of the file system in blocks. 0 if the size is unknown or does not depend on which disks
+   * are present.
+   */
   blocks: number
-  /** Identifies the disks of a pool that hold a part of the folder. Empty if the system doesn't tell. */
+  /**
+   * Identifies the disks of a pool that hold part of the folder. Empty if the system does not
+   * report them.
+   */
   branches: string[]
 }
 
-/** A smaller change of the size, as a fraction, is not a disk. It shows that the size fluctuates, as on a share of ZFS. */
+/**
+ * Minimum relative drop in size that counts as a lost disk. A smaller change only shows that the
+ * size fluctuates, as it does on a share backed by ZFS.
+ */
 const DISK_SHARE_MIN = 0.01
-/** A size that fluctuates must fall by this fraction between two scans. */
+/**
+ * Minimum relative drop between two scans that counts as a lost disk, if the size is known to
+ * fluctuate.
+ */
 const FLUCTUATING_SHARE_MIN = 0.2
 
-/** Whether `after` may lack a disk that `before` has. */
+/** Checks whether a disk that is present in `before` may be missing in `after`. */
 export function hasLostPart(before: DiskLayout, after: DiskLayout, fluctuates = false): boolean {
   const share = fluctuates ? FLUCTUATING_SHARE_MIN : DISK_SHARE_MIN
-  // A disk that is mounted again replaces the size of the file system below its mount point, which may be larger.
+  // When a disk is remounted, its size replaces that of the file system under its mount point,
+  // which may be larger.
   const hasComparableSize = after.blocks > 0 && after.branches.length <= before.branches.length
   return (
     after.type !== before.type ||

@@ -1,8 +1,8 @@
-/** Reads the mount table of Linux; see proc(5). It is empty on other systems. */
+/** Reads the Linux mount table; see proc(5). On other systems the table is empty. */
 import { readFileSync } from 'node:fs'
 import { type MountEntry, parseMountTable } from '../base/index.js'
 
-/** Returns the mount table, in which a later entry covers earlier ones. */
+/** Returns the mount table. A later entry shadows earlier ones. */
 export function allMounts(): MountEntry[] {
   try {
     return parseMountTable(readFileSync('/proc/self/mountinfo', 'utf8'))
@@ -11,7 +11,10 @@ export function allMounts(): MountEntry[] {
   }
 }
 
-/** Returns the absolute paths of all mount points. `stat` doesn't show a bind mount within one file system. */
+/**
+ * Returns the absolute paths of all mount points, including bind mounts within one file system,
+ * which `stat` cannot detect.
+ */
 export function allMountPoints(): string[] {
   return allMounts().map(({ point }) => point)
 }

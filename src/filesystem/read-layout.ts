@@ -1,4 +1,4 @@
-/** Asks the system which storage a folder is on. */
+/** Queries the operating system for the storage that a folder is on. */
 import { type BigIntStatsFs, realpathSync, statfsSync } from 'node:fs'
 import { statfs } from 'node:fs/promises'
 import { dirname, relative, resolve } from 'node:path'
@@ -7,7 +7,7 @@ import type { DiskLayout } from './layout.js'
 import { allMountPoints, allMounts } from './mount-points.js'
 import { xattr } from './xattr.js'
 
-/** Types as in statfs(2) of Linux. */
+/** File system magic numbers, as returned by statfs(2) on Linux. */
 const FUSE = 0x65735546
 const OVERLAY = 0x794c7630
 const ZFS = 0x2fc12fc1
@@ -18,15 +18,24 @@ const CIFS = 0xff534d42
 const SMB2 = 0xfe534d42
 const V9FS = 0x01021997
 const AUFS = 0x61756673
-/** They may be pools, or shares of one. */
+/** File system types that may be a pool of disks, or a network share backed by such a pool. */
 const COMPOSITE_TYPES = [FUSE, NFS, CIFS, SMB2, V9FS, AUFS]
-/** Their sizes follow snapshots, other datasets or a setting, and their files never vanish with a disk. */
+/**
+ * File system types whose size varies with snapshots, other datasets or a setting, and whose files
+ * never disappear when a disk drops out.
+ */
 const ELASTIC_TYPES = [ZFS, BTRFS, TMPFS]
 
-/** See "file / directory xattrs" in mergerfs(1). */
+/**
+ * Extended attribute in which mergerfs lists a file's path in every branch. See "file / directory
+ * xattrs" in mergerfs(1).
+ */
 const BRANCH_PATHS = 'user.mergerfs.allpaths'
 
-/** Returns an empty layout if `statfs` fails, so that a failing disk counts as a changed one. */
+/**
+ * Reads the layout of the storage that `folder` is on. Returns an empty layout if `statfs` fails,
+ * so that a failing disk is treated as a layout change.
+ */
 export async function readLayout(folder: string): Promise<DiskLayout> {
   try {
     const stats = await statfs(folder, { bigint: true })
@@ -36,7 +45,10 @@ export async function readLayout(folder: string): Promise<DiskLayout> {
   }
 }
 
-/** The same as {@link readLayout}, but blocks the thread while the file system stalls. */
+/**
+ * Synchronous version of {@link readLayout}. It blocks the thread for as long as the file system
+ * stalls.
+ */
 export function readLayoutSync(folder: string): DiskLayout {
   try {
     const stats = statfsSync(folder, { bigint: true })
@@ -61,13 +73,17 @@ function layoutAfter(error: unknown): DiskLayout {
 }
 
 function typeOf({ type }: BigIntStatsFs): number {
-  // macOS numbers its types in the order in which their drivers were loaded. A 32-bit system extends the sign.
+  // macOS numbers file system types in driver load order, so they are not stable. 32-bit systems
+  // sign-extend the value.
   return process.platform === 'linux' ? Number(BigInt.asUintN(32, type)) : 0
 }
 
-/** Lists the folder's paths in the branches of a mergerfs pool that have it. Empty on other file systems. Not for Windows. */
+/**
+ * Returns the folder's path in each branch of a mergerfs pool that contains it, or an empty list on
+ * other file systems. Must not be called on Windows.
+ */
 export async function branchPathsOf(folder: string): Promise<string[]> {
-  // The library follows no symlink, and the folder may be one.
+  // The xattr library does not follow symlinks, and the folder may be a symlink.
   return splitPaths(await xattr().getAttribute(`${folder}/.`, BRANCH_PATHS))
 }
 
@@ -80,8 +96,8 @@ function splitPaths(paths: Buffer | null): string[] {
 }
 
 /**
- * Lists the folder's paths in the lower layers of an overlayfs. The mount table doesn't tell what a relative layer refers to,
- * so it is assumed to be beside the mount point.
+ * Returns the folder's path in each lower layer of an overlayfs. The mount table does not record
+ * the base of a relative layer path, so it is resolved against the parent of the mount point.
  */
 function layersOf(folder: string): string[] {
   const real = realpathSync(folder)
@@ -93,8 +109,9 @@ function layersOf(folder: string): string[] {
 }
 
 /**
- * Describes each path by the mount point that it is on, and adds the mount points below it. The path alone is no proof of
- * a disk, because it may also exist in the empty place of an unmounted one.
+ * Labels each path with the mount point that it is on, and adds the mount points below it. The path
+ * alone does not prove that a disk is present, because it may also exist under the mount point of
+ * an unmounted disk.
  */
 function withMounts(paths: readonly string[]): string[] {
   if (paths.length === 0) return []
@@ -105,7 +122,10 @@ function withMounts(paths: readonly string[]): string[] {
   ])
 }
 
-/** Whether a file system can stay mounted while a part of its files is missing. Only Linux tells this. */
+/**
+ * Checks whether a file system can stay mounted while some of its files are missing. Always false
+ * except on Linux, where the type is known.
+ */
 export function mayHaveParts({ type }: DiskLayout): boolean {
   return COMPOSITE_TYPES.includes(type)
 }

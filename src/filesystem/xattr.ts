@@ -5,7 +5,7 @@ type Xattr = typeof import('@napi-rs/xattr')
 const require = createRequire(import.meta.url)
 let library: Xattr | undefined
 
-/** Loads the library for extended attributes. It has no compiled module for Windows. */
+/** Lazily loads the library for extended attributes, which has no native module for Windows. */
 export function xattr(): Xattr {
   library ??= require('@napi-rs/xattr') as Xattr
   return library

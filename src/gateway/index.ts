@@ -1,13 +1,15 @@
 /**
- * The API, through which clients reach the node, on one port. Other machines must use TLS, unless settings exempt them.
+ * The API through which clients reach the node, served on a single port. Other machines must use
+ * TLS unless the settings exempt them.
  *
  * ConnectRPC (gRPC, gRPC-Web and JSON over HTTP/1.1 and h2c) carries messages, plain HTTP routes
- * stream file bytes, and `/health`, `/ready` and `/metrics` are for probes. Unary calls of our
- * own client share one connection without HTTP. Each call, whatever its protocol, runs through
- * `CallRunner`.
+ * stream file data, and `/health`, `/ready` and `/metrics` serve probes. Our own client multiplexes
+ * its unary calls over one connection without HTTP. Every call runs through `CallRunner`,
+ * regardless of its protocol.
  *
- * Goals: web pages and other users of the machine have no access (token, Host and Origin checks).
- * A call ends when its client disconnects or its deadline passes. Streams need limited memory.
+ * Goals: web pages and other users of the machine have no access (token, Host and Origin checks). A
+ * call is cancelled when its client disconnects or its deadline passes. Streams use bounded memory.
+ *
  * Non-goals: decisions about content (see drive and sharing).
  *
  * @example

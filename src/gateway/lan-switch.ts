@@ -1,4 +1,4 @@
-/** Opens the port of the API to the local network, and closes it again, while the node runs (decision 149). */
+/** Opens and closes the API port to the local network while the node is running (decision 149). */
 import { type AbortOptions, DpsError, SerialQueue, toDpsError } from '../base/index.js'
 import { isForOthers } from './http/addresses.js'
 import { isOnLink } from './http/interfaces.js'
@@ -6,7 +6,10 @@ import type { ApiListener } from './http/listener.js'
 import type { Certificates } from './tls/certificates.js'
 import { isLocalHost } from './tls/local-hosts.js'
 
-/** The owner may close it from another machine, and should still get the answer. */
+/**
+ * Delay before remote connections are closed, so that an owner who turns off access from another
+ * machine still gets the response.
+ */
 const CLOSE_GRACE_MS = 1_000
 
 export interface LanSwitchComponents {
@@ -15,13 +18,20 @@ export interface LanSwitchComponents {
 }
 
 export interface LanSwitchInit {
-  /** The host of `api.listen`. If other machines can reach it, the switch has no effect. */
+  /**
+   * The host part of `api.listen`. If other machines can already reach it, the switch has no
+   * effect.
+   */
   host: string
   isOn: boolean
-  /** Makes the choice last. */
+  /** Persists the choice across restarts. */
   save(isOn: boolean): Promise<void>
 }
 
+/**
+ * Turns local network access on and off by moving the listener between its configured address and
+ * all addresses.
+ */
 export class LanSwitch {
   readonly #components: LanSwitchComponents
   readonly #init: LanSwitchInit
@@ -36,32 +46,46 @@ export class LanSwitch {
     this.#isOn = init.isOn && !this.#isAlwaysOpen
   }
 
+  /**
+   * Whether the switch has opened the API. Always false if `api.listen` already allows other
+   * machines.
+   */
   get isOn(): boolean {
     return this.#isOn
   }
 
-  /** Whether other machines can connect, because of the switch or of `api.listen`. */
+  /**
+   * Whether other machines can connect, either because the switch is on or because of `api.listen`.
+   */
   get isOpen(): boolean {
     return this.#isOn || this.#isAlwaysOpen
   }
 
-  /** Where the API must listen. All addresses include loopback, and those that DHCP gives later. */
+  /**
+   * The address that the API must listen on. While the switch is on, this is the wildcard address,
+   * which covers loopback and any address that DHCP assigns later.
+   */
   get host(): string {
     const { host } = this.#init
     if (!this.#isOn) return host
     return host.includes(':') ? '::' : '0.0.0.0'
   }
 
-  /** Whether another machine may connect. The switch must not open a machine with a public address to the internet. */
+  /**
+   * Returns whether another machine may connect from this address. The switch admits only the local
+   * network, so that it never exposes a machine with a public address to the internet.
+   */
   admits(address: string): boolean {
     if (this.#isAlwaysOpen) return true
     return this.#isOn && (isLocalHost(address, []) || isOnLink(address))
   }
 
   /**
-   * If opening fails, nothing has changed. Closing also works if the choice can't be saved, but throws then.
+   * Turns local network access on or off, and saves the choice. If turning it on fails, nothing
+   * changes. Turning it off takes effect even if the choice can't be saved, but then throws.
    *
-   * @throws FAILED_PRECONDITION if the port is in use on another address, or `api.listen` keeps the API open
+   * @throws FAILED_PRECONDITION if the port is in use on another address, or if `api.listen` keeps
+   *   the API open
    */
   set(isOn: boolean, options: AbortOptions): Promise<void> {
     return this.#changes.run(async () => {
@@ -73,6 +97,7 @@ export class LanSwitch {
     })
   }
 
+  /** Closes the queue of changes, so that the switch can no longer be turned on or off. */
   stop(): Promise<void> {
     return this.#changes.close()
   }

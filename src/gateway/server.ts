@@ -1,6 +1,22 @@
 /**
- * The API's server: one port for HTTP and for connections of our own client. Each call of both
- * takes the same way (see {@link CallRunner}).
+ * The API server, which assembles the gateway. It builds the listeners, routes and API methods from
+ * the node's services and settings, and starts and stops them together. It contains no request
+ * handling of its own.
+ *
+ * The main port serves both HTTP and our own client's multiplexed connections. Two more listeners
+ * are optional: one for S3 only, and one for clients with a pre-shared key. Devices arrive over
+ * libp2p and are handed to the main listener through `accept`. All listeners share one
+ * {@link CallRunner}, one memory budget and one connection limit, so authentication, authorization,
+ * fair sharing and auditing work the same way for every protocol, and a client can't evade a limit
+ * by switching ports.
+ *
+ * Revocation is wired up here. When a session, token, user or S3 key is revoked, or the rights of a
+ * principal change, its running calls are cancelled and its connections are closed.
+ *
+ * Certificates are requested only once other machines can connect. Startup doesn't wait for one,
+ * because the cluster's certificate authority may be unavailable without a quorum. On shutdown,
+ * running calls are cancelled first, so that clients receive a proper error before the listeners
+ * close.
  */
 
 import type { ServerResponse } from 'node:http'
@@ -67,26 +83,54 @@ import { BasicLogins } from './webdav/login.js'
 import { davRoutes } from './webdav/routes.js'
 
 export interface ApiServerComponents extends Services {
-  /** Keeps thumbnails of pictures. @default none are made */
+  /**
+   * Table that caches image thumbnails.
+   *
+   * @default no thumbnails are generated
+   */
   thumbnails?: ThumbnailTable
-  /** Whether a content was purged. No thumbnail of such a content is kept. @default none is purged */
+  /**
+   * Returns whether the file with this CID was purged, in which case its thumbnail is not kept.
+   *
+   * @default nothing counts as purged
+   */
   isPurged?: (cid: string) => Promise<boolean>
-  /** Tells when all logins of browsers have ended. @default they never do */
+  /**
+   * Notifies the server when all browser sessions have been revoked.
+   *
+   * @default no notifications
+   */
   logins?: Pick<LoginRevoker, 'onEnded'>
-  /** Keeps the node's certificate. @default each start signs a new one */
+  /**
+   * Table that persists the node's TLS certificate.
+   *
+   * @default a new certificate is signed at each startup
+   */
   tlsTable?: CertificateTable
-  /** @default the node is never cut off from a quorum */
+  /**
+   * Tracks when this node last had contact with a quorum.
+   *
+   * @default the node is assumed to always have a quorum
+   */
   quorumContact?: QuorumFacts
   buckets: Buckets
-  /** Whether a bucket has public rights, by a stale read. @default no bucket is public */
+  /**
+   * Returns whether a bucket allows public access, based on a stale read.
+   *
+   * @default no bucket is public
+   */
   isPublicBucket?: (name: string) => boolean
-  /** Hashes large objects of S3. */
+  /** Computes the hashes of large S3 objects. */
   hashes: BodyHashes
-  /** For WebDAV. */
+  /** Path locks, used by WebDAV. */
   pathLocks: Pick<PathLocks, 'lock' | 'refresh' | 'unlock' | 'on'>
-  /** Adds to the error of a full disk what takes the space. Never rejects. */
+  /** Adds a breakdown of what is using the space to a disk-full error. Never rejects. */
   explainFull?: ExplainFull
-  /** @default none are recorded */
+  /**
+   * Records a trace span for each call.
+   *
+   * @default no spans are recorded
+   */
   spans?: SpanRecorder
   userDelays?: Pick<UserDelays, 'observe'>
   log: Log
@@ -96,73 +140,176 @@ export interface ApiServerComponents extends Services {
 export interface ApiServerInit extends SendersInit {
   /** The bearer token that clients must send. */
   token: string
-  /** @default '127.0.0.1' */
+  /**
+   * Address to listen on.
+   *
+   * @default '127.0.0.1'
+   */
   host?: string
-  /** 0 takes a free port. @default 4180 */
+  /**
+   * Port to listen on. 0 picks any free port.
+   *
+   * @default 4180
+   */
   port?: number
-  /** Whether machines of the local network may connect too, if `host` is loopback. @default false */
+  /**
+   * Whether machines on the local network may also connect when `host` is a loopback address.
+   *
+   * @default false
+   */
   lan?: boolean
-  /** Stores a change of `lan` for the next start. @default it is not stored */
+  /**
+   * Persists a change to `lan` for the next startup.
+   *
+   * @default the change is not persisted
+   */
   saveLan?: (isOn: boolean) => Promise<void>
-  /** A separate address for S3 clients only. @default they use the port of the API */
+  /**
+   * Separate listen address that serves only S3 clients.
+   *
+   * @default S3 clients use the API's port
+   */
   s3Address?: { host: string; port: number } | undefined
-  /** Domains of virtual-hosted addresses of S3. @default none */
+  /**
+   * Domains for virtual-hosted-style S3 addresses.
+   *
+   * @default none
+   */
   s3Domains?: readonly string[]
-  /** Whether S3 accepts signature version 2. @default true */
+  /**
+   * Whether S3 accepts Signature Version 2.
+   *
+   * @default true
+   */
   s3SignatureV2?: boolean
   /**
-   * Another address, for clients that know this key. They need no certificate, but a token like all others. @default none
+   * Additional listen address that uses TLS with this pre-shared key instead of a certificate. Its
+   * clients still need a token.
+   *
+   * @default none
    */
   sharedKey?: { host: string; port: number; key: Uint8Array } | undefined
-  /** IP addresses, CIDR ranges or `private`: other machines that may use `port` without TLS. @default none */
+  /**
+   * Other machines that may use `port` without TLS, as IP addresses, CIDR ranges or `private`.
+   *
+   * @default none
+   */
   plainHttpFrom?: readonly string[]
-  /** The same for `s3Address`. */
+  /** Other machines that may use `s3Address` without TLS, in the same format as `plainHttpFrom`. */
   s3PlainHttpFrom?: readonly string[]
-  /** Further names of this machine besides those of loopback and `host`, without port. */
+  /** Host names of this machine in addition to loopback and `host`, without a port. */
   allowedHosts?: readonly string[]
-  /** PEM files for connections of other machines. @default the authority of the cluster signs a certificate */
+  /**
+   * Paths of the PEM files to use for TLS connections from other machines.
+   *
+   * @default the cluster's certificate authority signs a certificate
+   */
   certificateFiles?: { certificate: string; key: string }
-  /** Name of the node, for its certificate. */
+  /** Returns the node's name, which is included in its certificate. */
   name?: () => string
-  /** Folder of the built web app. @default none, and `/` shows a plain page */
+  /**
+   * Directory that contains the built web app.
+   *
+   * @default none, and `/` shows a plain page
+   */
   webDir?: string | undefined
-  /** A folder with decoders that replace those of the package. @default none */
+  /**
+   * Directory of image decoders that override the bundled ones.
+   *
+   * @default none
+   */
   decodersDir?: string | undefined
-  /** The peer id of this node. The capture times of its files are read in the background. @default none are */
+  /**
+   * This node's peer id. If it is set, the capture times of this node's photos are indexed in the
+   * background.
+   *
+   * @default no indexing
+   */
   indexesPhotosOf?: string | undefined
-  /** How commands for this node are typed. @default `dps-node`, without options */
+  /**
+   * The command line that users type to run commands against this node.
+   *
+   * @default `dps-node`, without options
+   */
   commandForm?: CommandForm | undefined
-  /** The server at which people may log in with their account there. @default none */
+  /**
+   * The OpenID Connect provider through which users may log in.
+   *
+   * @default none
+   */
   openId?: OpenIdSettings | undefined
-  /** What a node without a quorum serves. @default all reads are linearizable */
+  /**
+   * Limits on the stale reads that the node serves while it has no quorum.
+   *
+   * @default all reads are linearizable
+   */
   staleReads?: StaleReadLimits & { isForS3: boolean }
-  /** Origins of web pages that may call the API. @default none */
+  /**
+   * Origins of web pages that may call the API.
+   *
+   * @default none
+   */
   allowedOrigins?: readonly string[]
   /**
-   * Deadline of unary calls that have none of their own. @default 60_000, twice the default of a
-   * lookup
+   * Timeout of unary calls that don't set their own.
+   *
+   * @default 60_000, twice the default timeout of a lookup
    */
   unaryTimeoutMs?: number
-  /** Longest time that a client may take to send headers. @default 10_000 */
+  /**
+   * Time within which a client must send its request headers.
+   *
+   * @default 10_000
+   */
   headersTimeoutMs?: number
-  /** Longest time that a client may take to send a message (not an upload). @default 60_000 */
+  /**
+   * Time within which a client must send a request message. It doesn't apply to uploads.
+   *
+   * @default 60_000
+   */
   requestTimeoutMs?: number
-  /** Idle connections are closed after this long. @default 60_000 */
+  /**
+   * Time after which an idle connection is closed.
+   *
+   * @default 60_000
+   */
   keepAliveTimeoutMs?: number
-  /** Largest number of connections of all ports: see {@link Connections}. @default 512 */
+  /**
+   * Maximum number of connections across all ports; see {@link Connections}.
+   *
+   * @default 512
+   */
   connectionsMax?: number
-  /** The memory for all calls: see {@link MemoryBudget}. @default its shares of `node.memory` */
+  /**
+   * Sizes of the memory pools for calls; see {@link MemoryBudget}.
+   *
+   * @default their shares of `node.memory`
+   */
   memory?: PartSizes
-  /** Lowers the largest size of a message. @default each method has its own */
+  /**
+   * Maximum size, in bytes, of a request message. It can only lower a method's own limit.
+   *
+   * @default only each method's own limit applies
+   */
   requestBytesMax?: number
-  /** Milliseconds for which running calls may continue when the node stops. @default 2_000 */
+  /**
+   * How long running calls may continue after the node starts shutting down, in milliseconds.
+   *
+   * @default 2_000
+   */
   stopGraceMs?: number
 }
 
 const DEFAULT_PORT = 4180
-/** Without a quorum, the first certificate can take any time. */
+/**
+ * Maximum time to wait for the first certificate, which can take arbitrarily long without a quorum.
+ */
 const CERTIFICATE_WAIT_MS = 5_000
 
+/**
+ * The node's API server. It owns the listeners, routes, call runner and certificates, and manages
+ * their lifecycle.
+ */
 export class ApiServer implements Part {
   readonly serviceId = 'gateway'
   readonly #log: Log
@@ -262,7 +409,7 @@ export class ApiServer implements Part {
     const { namespace, disks, thumbnails: table, isPurged, buckets, s3Keys, hashes } = components
     if (table !== undefined && init.webDir !== undefined) {
       const decoders = decoderFilesIn(join(init.webDir, '..'), init.decodersDir)
-      // The first disk is that of the data directory, which also has this table.
+      // The first disk holds the data directory, and therefore this table.
       const hasRoom = async () => (await disks.list())[0]?.state !== 'full'
       const diskBytes = async () =>
         (await disks.list())[0]?.capacityBytes || Number.POSITIVE_INFINITY
@@ -403,7 +550,12 @@ export class ApiServer implements Part {
     }
   }
 
-  /** @throws FAILED_PRECONDITION if an address is in use */
+  /**
+   * Starts listening on all configured addresses, and starts certificate renewal and photo indexing
+   * if they are needed.
+   *
+   * @throws FAILED_PRECONDITION if an address is already in use
+   */
   async start(): Promise<void> {
     await this.#s3?.start()
     if (this.#sharedKey !== undefined) {
@@ -416,7 +568,10 @@ export class ApiServer implements Part {
     await this.#indexer?.start()
   }
 
-  /** Cancels running calls (UNAVAILABLE) and gives them a moment to end. */
+  /**
+   * Stops the server. Running calls are cancelled with UNAVAILABLE and get a grace period before
+   * their connections are closed.
+   */
   async stop(): Promise<void> {
     const hint = 'run it again when the node is back: what was done is kept'
     this.#isStopping = true
@@ -436,26 +591,32 @@ export class ApiServer implements Part {
     await this.#captureTimes?.stop()
   }
 
-  /** The port that the server listens on; before the start, the requested one. */
+  /** The port that the server is listening on, or the requested port if it has not started yet. */
   get port(): number {
     return this.#port ?? this.#wantedPort
   }
 
-  /** The URL for clients on this machine, like `http://127.0.0.1:4180`. */
+  /** The URL for clients on this machine, such as `http://127.0.0.1:4180`. */
   get url(): string {
     return urlOf(this.#host, this.port)
   }
 
-  /** Returns an address that opens the web app, logged in. It works once and must not be logged. */
+  /**
+   * Creates a single-use URL that opens the web app logged in as the owner. The URL must not be
+   * logged.
+   */
   createLogin(): string {
     return loginUrl(this.#publicUrl ?? this.url, this.#sessions.createLogin().code)
   }
 
-  /** How other machines open the drive. Undefined if they can't connect. Waits a few seconds for the first certificate. */
+  /**
+   * Returns the address at which other machines can open the drive, or undefined if they can't
+   * connect. Waits up to a few seconds for the first certificate.
+   */
   async addressForOthers(): Promise<DriveAddress | undefined> {
     if (!this.#lan.isOpen) return undefined
     const signal = AbortSignal.timeout(CERTIFICATE_WAIT_MS)
-    // The log has the reason.
+    // Ignore the error, because the reason has already been logged.
     await this.#certificates?.ready({ signal }).catch(() => {})
     return this.#remote()
   }
@@ -469,12 +630,12 @@ export class ApiServer implements Part {
     return address && { ...address, isPublicUrl: false, isLan }
   }
 
-  /** Serves the connection of a device. See {@link ApiListener.accept}. */
+  /** Serves a device's tunneled connection. See {@link ApiListener.accept}. */
   accept(socket: Duplex, from: string): void {
     this.#listener.accept(socket, from)
   }
 
-  /** Serves a connection of our own client until one side closes it. */
+  /** Serves a multiplexed connection from our own client until either side closes it. */
   #connect(socket: Socket): void {
     const counted = this.#allConnections.of(socket)
     const from = unmapped(socket.remoteAddress)

@@ -1,6 +1,16 @@
 /**
- * The services behind the API. Only the node's own part is defined here, because the module that
- * implements it is above the gateway.
+ * The interfaces through which the gateway uses the rest of the node. This file contains only
+ * types.
+ *
+ * Most services are implemented by modules below the gateway, so their interfaces are `Pick`s of
+ * the real classes. Each one lists the methods that the API may call. That makes the gateway's
+ * dependencies visible in one place, keeps signatures and documentation with the implementation,
+ * and lets a test supply a fake with only those methods.
+ *
+ * The remaining interfaces, such as `NodeControl`, `DiskControl` and `ClusterMonitor`, are written
+ * out in full together with their result types. They are implemented by a module above the gateway,
+ * which the gateway must not import, so the gateway defines the contract and that module fulfills
+ * it.
  */
 
 import type { CID } from 'multiformats/cid'
@@ -76,7 +86,9 @@ export type ContentFiles = Pick<
   | 'pinRemove'
   | 'pins'
 > & {
-  /** Of the handle, the API only needs the stream. */
+  /**
+   * Opens a file by its CID. The result is narrowed to the part that the API needs for streaming.
+   */
   open(...parameters: Parameters<FilesService['open']>): Promise<OpenContent>
 }
 
@@ -176,14 +188,14 @@ export type PeopleControl = Pick<
 
 export interface DeviceControl {
   clusterId(): string
-  /** The members as devices should know them, this node first. */
+  /** Returns the cluster's members as devices should see them, with this node first. */
   nodes(): KnownNode[]
   contacts: DeviceContacts['list']
   reported: DeviceContacts['reported']
   heard: DeviceContacts['heard']
-  /** The id under which the pairs of this node itself are reported. */
+  /** Returns the id under which this node's own sync pairs are reported. */
   ownId(): string
-  /** Of this node's dps-node. */
+  /** The dps-node version that this node is running. */
   ownVersion: string
 }
 
@@ -235,23 +247,29 @@ export type VaultSetupControl = Pick<VaultSetup, 'add' | 'set' | 'remove' | 'tak
 
 export type S3KeyControl = Pick<S3Keys, 'create' | 'list' | 'remove' | 'find'>
 
-/** How many more bytes of files the cluster can store because of this node. */
+/** Returns how many additional bytes of files the cluster can store thanks to this node. */
 export type AddedSpace = (call?: CallOptions) => Promise<number | undefined>
 export type BalanceControl = Pick<Balancer, 'status' | 'run'>
 export type DrainControl = Pick<Drains, 'drain' | 'undrain'>
 export interface DiskControl {
   list(call?: CallOptions): Promise<DiskStatus[]>
-  /** Also returns how many more bytes of files the cluster can store, if this is known. */
+  /**
+   * Adds a disk to the node. Returns its status and, if known, how many additional bytes of files
+   * the cluster can store.
+   */
   add(
     path: string,
     options: CallOptions & { capacityBytes: number },
   ): Promise<{ disk: DiskStatus; usableBytes?: number | undefined }>
-  /** Gives each of these folders, and each added disk, a member of its own. `layout` says how files are stored then. */
+  /**
+   * Runs a separate cluster member for each of these folders and for each added disk. The returned
+   * `layout` describes how files are then stored.
+   */
   protect(
     paths: readonly string[],
     call?: CallOptions,
   ): Promise<{ disks: DiskStatus[]; layout: string }>
-  /** Moves all chunks off a disk. Yields the progress until the disk is empty. */
+  /** Moves all chunks off a disk, yielding progress until the disk is empty. */
   retire(
     disk: string,
     call?: CallOptions,
@@ -262,18 +280,22 @@ export type PolicyControl = Pick<
   'list' | 'show' | 'set' | 'remove' | 'apply' | 'heldBack' | 'additionalBytes'
 >
 export type AlertControl = Pick<AlertChannels, 'list' | 'set' | 'test' | 'remove'>
-/** What dashboards and scripts see of the whole cluster. */
+/** The view of the whole cluster that dashboards and scripts get. */
 export interface ClusterMonitor
   extends Pick<ClusterWatch, 'watch' | 'cluster' | 'nodes' | 'contacts'> {
-  /** The number of files at all paths. */
+  /** Returns the total number of files in the drive. */
   files(call?: CallOptions): Promise<number>
   safeguards(call?: CallOptions): Promise<Safeguard[]>
-  /** Files that nodes fetch from others, or have fetched lately. */
+  /** Returns the files that nodes are fetching from each other or have fetched recently. */
   moves(): Move[]
-  /** The samples of the last `rangeMs`. */
+  /** Returns the metric samples from the last `rangeMs` milliseconds. */
   samples(rangeMs: number): ReturnType<Monitor['readSamples']>
   whatIf(failure: FailureScenario, options?: CallOptions): Promise<ReturnType<Failures['simulate']>>
-  /** Lets a node act as if it had failed. @param durationMs 0 is the default */
+  /**
+   * Runs a failure drill, in which a node acts as if it had failed.
+   *
+   * @param durationMs length of the drill, or 0 for the default
+   */
   drill(node: string, durationMs: number, call?: CallOptions): ReturnType<Failures['drill']>
 }
 export type CopiesControl = Pick<
@@ -295,13 +317,13 @@ export type ScrubControl = Pick<Scrubber, 'status' | 'setPaused' | 'run'>
 export interface NodeIdentity {
   peerId: string
   name: string
-  /** Multiaddrs. */
+  /** The node's network addresses, as multiaddrs. */
   addrs: string[]
   version: string
   protocols: string[]
-  /** Changes with each start of the node. */
+  /** Identifies this run of the node, and changes at every restart. */
   instanceId: string
-  /** Version of Node.js. */
+  /** The Node.js version that the node is running on. */
   nodeVersion: string
 }
 
@@ -314,17 +336,19 @@ export interface NodeStatus {
   /** Number of connected peers. */
   peers: number
   disks: DiskStatus[]
-  /** Undefined while the disks hang or fail. */
+  /**
+   * Totals of the data stored on this node. Undefined while the disks are unresponsive or failing.
+   */
   content?: { files: number; chunks: number; bytes: number }
   health: NodeHealth
   addrs: string[]
   uptimeMs: number
   /**
-   * Number of announced roots, number of those that are due now, and the time of the next one
-   * (ISO 8601).
+   * DHT announcements: the number of announced roots, how many of them are due now, and the time of
+   * the next announcement (ISO 8601).
    */
   providing: { roots: number; waiting: number; nextAt: string }
-  /** Whether the node has a network. */
+  /** Whether peer-to-peer networking is enabled on this node. */
   online: boolean
   instanceId: string
   publicPaths?: PublicPaths
@@ -332,13 +356,15 @@ export interface NodeStatus {
   vaults?: WatchedVault[]
   spares?: Spare[]
   suggestion?: string
-  /** What takes the space on this node's disks, if it is measured. */
+  /** Breakdown of the space used on this node's disks, if it has been measured. */
   space?: SpaceUse
-  /** Milliseconds since it was measured. */
+  /** Age of the `space` measurement in milliseconds. */
   spaceAgeMs?: number
-  /** The space that past versions hold in the whole cluster, if this node has its state. */
+  /**
+   * Space used by earlier versions across the whole cluster, if this node has the cluster state.
+   */
   past?: PastSpace & { windowMs: number }
-  /** Whether the internet can reach this node. Only in the mode cloud. */
+  /** Whether this node is reachable from the internet. Set only in cloud mode. */
   reachability?: { reachable?: boolean; detail: string; router: string }
 }
 
@@ -347,7 +373,7 @@ export interface DiskStatus {
   path: string
   usedBytes: number
   freeBytes: number
-  /** Bytes that can still be stored on the disk. */
+  /** Number of bytes that can still be stored on the disk. */
   leftBytes: number
   capacityBytes: number
   state: DiskState
@@ -356,37 +382,37 @@ export interface DiskStatus {
 export interface NodeHealth {
   ok: boolean
   /**
-   * Number of nodes that may fail before a file can't be read. -1: a file can't be read now. Undefined while
-   * it is not known.
+   * Number of node failures that the cluster can tolerate before a file becomes unreadable. It is
+   * -1 if a file is already unreadable, and undefined while it is not known.
    */
   failuresTolerated?: number | undefined
-  /** The same as a sentence. Empty while it is not known. */
+  /** A sentence that describes `failuresTolerated`. Empty while that is not known. */
   summary?: string
   problems: { serviceId: string; message: string; hint: string }[]
 }
 
 export interface SwarmPeer {
   peerId: string
-  /** A multiaddr. */
+  /** The peer's address, as a multiaddr. */
   addr: string
   direction: ConnectionDirection
   latencyMs?: number | undefined
   agent: string
-  /** For how long the peer has been connected. */
+  /** How long the peer has been connected, in milliseconds. */
   connectedMs: number
-  /** Speed at which the peer has sent chunks. Undefined until it has sent some. */
+  /** Rate at which the peer has sent chunks. Undefined until it has sent any. */
   bytesPerSecond?: number | undefined
-  /** Share of the requests for chunks that the peer has answered lately, from 0 to 1. */
+  /** Fraction of recent chunk requests that the peer responded to, from 0 to 1. */
   reliability?: number | undefined
 }
 
 export interface PeerAddrs {
   peerId: string
-  /** Multiaddrs. */
+  /** The peer's addresses, as multiaddrs. */
   addrs: string[]
 }
 
-/** One round trip. `error` is empty when it succeeded. */
+/** The result of one ping. `error` is empty if it succeeded. */
 export interface PingResult {
   peerId: string
   seq: number
@@ -394,43 +420,58 @@ export interface PingResult {
   error: string
 }
 
-/** The node's own part of the API. Peers are identified by id, the beginning of it, or name. */
+/**
+ * Operations on the node itself. A peer can be identified by its id, a prefix of its id, or its
+ * name.
+ */
 export interface NodeControl {
   id(call?: CallOptions): Promise<NodeIdentity>
-  /** With a scope, it has no sums of everybody's files, no paths of this machine, and no texts of problems. */
+  /**
+   * Returns the node's status. If a scope is given, it omits totals across all users' files, local
+   * paths and the texts of problems.
+   */
   status(call?: CallOptions & ScopeOptions): Promise<NodeStatus>
-  /** Must be cheap, because probes call it often. */
+  /** Returns the node's health. It must be cheap, because probes call it frequently. */
   health(call?: CallOptions): Promise<NodeHealth>
   /**
-   * Readiness: true when the node has started, is not stopping, and its own disks and replica work. Other nodes don't
-   * matter.
+   * Returns whether the node is ready: it has started, is not stopping, and its own disks and
+   * replica are working. The state of other nodes is irrelevant.
    */
   ready(): boolean
-  /** Starts to stop the node. Called after the caller got its answer. Never throws. */
+  /**
+   * Starts shutting the node down. It is called after the caller has received its response, and
+   * never throws.
+   */
   stop(): void
   swarmPeers(call?: CallOptions): Promise<SwarmPeer[]>
   swarmContribution(call?: CallOptions): Promise<Contribution>
   swarmAddrs(call?: CallOptions): Promise<PeerAddrs[]>
-  /** Connects to a multiaddr. Returns the id of the connected peer. */
+  /** Connects to a multiaddr and returns the id of the connected peer. */
   swarmConnect(addr: string, call?: CallOptions): Promise<string>
   swarmIntroduce(peerId: string, addrs: readonly string[], call?: CallOptions): Promise<void>
   swarmDisconnect(peer: string, call?: CallOptions): Promise<string>
-  /** Ends after `limit` providers; 0: no limit. */
+  /**
+   * Yields the peers that provide a CID, stopping after `limit` of them. A limit of 0 means no
+   * limit.
+   */
   findProviders(cid: CID, options?: CallOptions & { limit?: number }): AsyncIterable<PeerAddrs>
   /** Announces in the DHT that this node has the CID. */
   provide(cid: CID, call?: CallOptions): Promise<{ peers: number }>
   ping(peer: string, options?: CallOptions & { count?: number }): AsyncIterable<PingResult>
-  /** Returns the data for a bug report, without secrets, ready for JSON. */
+  /** Returns JSON-serializable diagnostics for a bug report, without any secrets. */
   diagnose(call?: CallOptions): Promise<unknown>
   workers(call?: CallOptions): Promise<WorkerStatus[]>
 }
 
-/** What a node has done for others since its data directory was created. */
+/** Totals of the work that a node has done for others since its data directory was created. */
 export interface Contribution {
-  /** Bytes that it has stored for other nodes. Deleting them later doesn't reduce the number. */
+  /** Total bytes stored for other nodes. Deleting the data later doesn't reduce this number. */
   storedBytes: number
-  /** Bytes of chunks that it has sent to other peers. */
+  /** Total bytes of chunks sent to other peers. */
   servedBytes: number
-  /** Number of ranges of files for which it has answered a member's storage challenge with a proof. */
+  /**
+   * Number of file ranges for which the node has responded to a member's storage challenge with a
+   * proof.
+   */
   provenRanges: number
 }

@@ -1,12 +1,14 @@
 /**
- * Makes the disks hold what the cluster's state says.
+ * Keeps the data on disk consistent with the cluster's replicated state.
  *
- * `copies/` plans which nodes must hold an extent, `holder/` makes this node hold its share,
- * `checks/` finds damage, `space/` frees what nothing keeps, and `watch/` reports on all of it.
+ * `copies/` plans which nodes should hold each extent, `holder/` makes this node store its share,
+ * `checks/` detects corruption, `space/` frees unreferenced data, and `watch/` reports on all of
+ * this.
  *
- * Goals: reads and writes are never blocked. Chunks that a pin or a running write needs are
- * never freed. Damage is reported, and repaired when another peer has the chunk.
- * Non-goals: deciding what to keep (pins and the cluster's state do that).
+ * Goals: reads and writes are never blocked. Chunks needed by a pin or a running write are never
+ * freed. Corruption is reported, and is repaired if another peer has the chunk.
+ *
+ * Non-goal: deciding what to keep, which is up to pins and the cluster state.
  */
 export { CopiesCheck } from './checks/copies-check.js'
 export { refetcher } from './checks/refetch.js'

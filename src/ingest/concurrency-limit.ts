@@ -1,19 +1,24 @@
 /**
- * Time within which work should end. It is long enough for a busy disk and a distant peer, and so short that little is
- * left to do after the last byte.
+ * Target time for processing one piece. It is long enough for a busy disk and a distant peer, yet
+ * short enough that little work remains after the last byte has been read.
  */
 const WORK_MS = 150
 const RUNNING_MIN = 2
 
 /**
- * An adaptive limit for the pieces of one source that are processed at the same time. It grows by one when a piece ends
- * within 150 ms, and otherwise shrinks by one, down to two. So it follows the speed of the disks and peers.
+ * An adaptive limit on the number of pieces from one source that are processed concurrently. It
+ * increases by one when a piece finishes within 150 ms, and otherwise decreases by one, to a
+ * minimum of two. The limit therefore tracks the speed of the disks and peers.
  */
 export class ConcurrencyLimit {
   readonly #running = new Set<Promise<void>>()
   #runningMax = RUNNING_MIN
 
-  /** Counts the work as running until it settles. @param work may reject: the caller handles that */
+  /**
+   * Counts `work` as running until it settles.
+   *
+   * @param work may reject; the caller is responsible for handling the error
+   */
   add(work: Promise<unknown>): void {
     const sinceMs = performance.now()
     const end = () => {
@@ -25,7 +30,7 @@ export class ConcurrencyLimit {
     this.#running.add(running)
   }
 
-  /** Waits until the next piece may begin. */
+  /** Waits until the limit allows another piece to start. */
   async acquire(): Promise<void> {
     while (this.#running.size >= this.#runningMax) await Promise.race(this.#running)
   }

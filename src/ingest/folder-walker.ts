@@ -1,44 +1,73 @@
-/** The one walk over a folder of this machine. `publish` and `put` give it their sinks, in the node and in the CLI. */
+/**
+ * Walks a local folder. This is the single implementation shared by `publish` and `put`, both in
+ * the node and in the CLI, each of which supplies its own sink.
+ */
 import { isText, readableName } from '../content/index.js'
 import { FileLimit } from './file-limit.js'
 import { type FoundEntry, type LostEntry, readTarget } from './list-folder.js'
 import { leftOut } from './paths.js'
 import type { Notice } from './types.js'
 
-/** Largest number of a folder's entries that are in work at the same time. */
+/** Maximum number of entries from one folder that are in progress at the same time. */
 const ENTRIES_AHEAD = 256
 
 type Entry = FoundEntry & { storing?: unknown }
 
-/** Takes the entries of one folder. A result of undefined means that the entry is left out. */
+/** Receives the entries of one folder. A method returns undefined to skip its entry. */
 export interface FolderSink<E, T> {
   file(entry: E): Promise<T | undefined>
   symlink(entry: E, target: string): Promise<T | undefined>
-  /** Walks the subfolder. Only one is read at a time, so the memory depends only on the depth. */
+  /**
+   * Walks a subfolder. Only one subfolder is read at a time, so memory use depends only on the
+   * depth of the tree.
+   */
   folder(entry: E): Promise<T | undefined>
-  /** Gets the results in the order of the names. With it, a subfolder begins after all entries before it have ended. */
+  /**
+   * Receives the results in name order. If this method is defined, a subfolder is started only
+   * after all preceding entries have finished.
+   */
   add?(result: T): Promise<void> | void
 }
 
 export interface FolderWalkerInit {
   signal: AbortSignal
-  /** Gets a notice for each entry that is left out. */
+  /** Receives a notice for each entry that is skipped. */
   notify(notice: Notice): void
-  /** Makes the notice for an error that concerns one entry, and throws any other. @default {@link leftOut} */
+  /**
+   * Converts an error that affects only one entry into a notice, and rethrows any other error.
+   *
+   * @default {@link leftOut}
+   */
   noticeOf?(path: string, error: unknown): Notice
-  /** Is told at once of an error that will end the walk, so that the entries in work can be cancelled. */
+  /**
+   * Called as soon as an error occurs that will abort the walk, so that the entries in progress can
+   * be cancelled.
+   */
   onFailure?(error: unknown): void
-  /** Leaves out names and targets that are not UTF-8. The drive needs that; published folders keep any bytes. @default false */
+  /**
+   * Skips entries whose names or link targets are not valid UTF-8. The drive requires this, whereas
+   * published folders allow arbitrary bytes.
+   *
+   * @default false
+   */
   needsText?: boolean
-  /** One entry after the other. @default false */
+  /**
+   * Processes one entry at a time.
+   *
+   * @default false
+   */
   isSerial?: boolean
 }
 
 /**
- * Passes the entries of local folders to a sink, several files at a time. Entries that can't be read become notices.
+ * Passes the entries of local folders to a sink, processing several files concurrently. Unreadable
+ * entries are skipped and reported as notices.
  */
 export class FolderWalker {
-  /** The number of entries that were left out because of an error. One that was deleted meanwhile doesn't count. */
+  /**
+   * Number of entries that were skipped because of an error. Entries that were deleted during the
+   * walk are not counted.
+   */
   failed = 0
   readonly #init: FolderWalkerInit
   readonly #limit = new FileLimit()
@@ -47,7 +76,10 @@ export class FolderWalker {
     this.#init = init
   }
 
-  /** Walks one folder. The sink calls it again for each subfolder. Settles only when all started entries have ended. */
+  /**
+   * Walks one folder. The sink calls this method again for each subfolder. Settles only after all
+   * entries that were started have finished.
+   */
   async walk<E extends Entry, T>(
     entries: AsyncIterable<E | LostEntry>,
     sink: FolderSink<E, T>,
@@ -71,7 +103,7 @@ export class FolderWalker {
           if (result !== undefined) await sink.add?.(result)
         } else {
           const visit = () => this.#visit(entry, sink)
-          // A file that is being stored with others needs no turn of its own.
+          // A file that is already being stored as part of a batch does not need its own slot.
           const result = entry.storing ? visit() : this.#limit.run(entry.stats, visit)
           result.catch(onFailure)
           ahead.push(result)

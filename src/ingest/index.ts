@@ -1,9 +1,11 @@
 /**
- * Cuts files and streams of this machine into chunks in its own store.
+ * Splits local files and streams into chunks and writes them to this node's store.
  *
- * Goals: memory is limited by fixed buffers (slabs), whatever the size of the content and the number
- * of calls. A file that hasn't changed is not read again.
- * Non-goals: other nodes (write), keeping the chunks for longer than a lease (sharing, drive).
+ * Goals: memory use is bounded by a fixed set of buffers (slabs), regardless of file size and the
+ * number of concurrent calls. Unchanged files are not read again.
+ *
+ * Non-goals: sending data to other nodes (see `write`), and keeping chunks beyond the lifetime of a
+ * lease (see `sharing` and `drive`).
  */
 export { ConcurrencyLimit } from './concurrency-limit.js'
 export { FolderWalker } from './folder-walker.js'

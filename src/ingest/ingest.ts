@@ -1,9 +1,10 @@
 /**
- * Splits a stream of bytes into chunks, creates the manifest, and stores both.
+ * Splits a byte stream into chunks, builds the manifest, and stores both.
  *
- * The bytes are in slabs, which are buffers of shared memory. This module fills a slab, workers
- * hash it (each chunk, and the whole file as well), then the store copies it. The number of slabs
- * limits the memory: when the reader is faster than the rest, it waits for a free slab.
+ * Data is held in slabs, which are shared-memory buffers. This module fills a slab, worker threads
+ * hash it (each chunk as well as the whole file), and the store then copies it. The number of slabs
+ * bounds memory use and provides backpressure: a reader that outpaces the rest of the pipeline
+ * waits for a free slab.
  */
 
 import type { CID } from 'multiformats/cid'
@@ -26,35 +27,43 @@ import type { ChunkStore, Lease, NewChunk } from '../store/index.js'
 import { ConcurrencyLimit } from './concurrency-limit.js'
 import type { ByteReader } from './reader.js'
 
-/** Size of a slab: it holds at least one chunk of the largest size. */
+/** Size of a slab in bytes. A slab can hold at least one chunk of the maximum size. */
 export const SLAB_BYTES = MAX_CHUNK_BYTES
 
 export interface IngestComponents {
   store: Pick<ChunkStore, 'put'>
   hashes: HashPool
   slabs: SlabPool
-  /** Gets the manifests that are not stored because of `onlyHash`. */
+  /** Receives the manifests that are not written to the store because `onlyHash` is set. */
   onManifest?: ((block: ManifestBlock) => void) | undefined
 }
 
 export interface IngestInit {
   chunking: Chunking
-  /** Puts nothing into the store. */
+  /** Computes the hashes without writing anything to the store. */
   onlyHash: boolean
   lease?: Lease
-  /** Called with the number of bytes that were read since the last call. */
+  /** Progress callback, called with the number of bytes read since the previous call. */
   onRead(bytes: number): void
 }
 
-/** Receives every chunk and manifest of a file in their order, also if the store doesn't. */
+/**
+ * Receives every chunk and manifest of a file in order, even if they are not written to the store.
+ */
 export interface ChunkSink {
-  /** Resolves when the bytes may be reused. One call may have both chunks and manifests. */
+  /**
+   * Accepts a batch of blocks, which may contain both chunks and manifests. Resolves once their
+   * buffers may be reused.
+   */
   add(chunks: readonly NewChunk[]): Promise<void>
 }
 
 export interface IngestOptions extends AbortOptions {
   sink?: ChunkSink
-  /** Set if the source hashes its bytes itself, so that they aren't hashed twice. Called after its end. */
+  /**
+   * Returns the SHA-256 of the whole file. Set it if the source hashes the data itself, to avoid
+   * hashing it twice. Called after the source has ended.
+   */
   sha256?: (() => Digest) | undefined
 }
 
@@ -64,22 +73,28 @@ export interface Ingested {
   cid: CID
   sizeBytes: number
   chunks: number
-  /** Bytes of the chunks and manifests that were not stored before. */
+  /** Total size, in bytes, of the chunks and manifests that were not already stored. */
   newBytes: number
-  /** Hash of the whole content. For a single chunk it equals the chunk's digest. */
+  /** SHA-256 of the whole file. For a single-chunk file, it equals the chunk's digest. */
   sha256: Digest
 }
 
 export interface PartOptions {
   cutter: Cutter
   sink: ChunkSink
-  /** Gets all bytes. */
+  /** A running hash that is updated with all of the part's data. */
   whole: StreamHash | undefined
-  /** Reads on only when the sink has taken all chunks, so that a crash loses at most one slab. */
+  /**
+   * Waits until the sink has accepted all chunks before reading more, so that a crash loses at most
+   * one slab.
+   */
   isSerial: boolean
 }
 
-/** Cuts files into chunks, and stores these with their manifests. Its methods throw the errors of `ChunkStore.put`. */
+/**
+ * Splits files into chunks and stores them together with their manifests. Its methods throw the
+ * same errors as `ChunkStore.put`.
+ */
 export class Ingest {
   readonly #components: IngestComponents
   readonly #init: IngestInit
@@ -99,7 +114,10 @@ export class Ingest {
     return { ...tree, ...result, sha256: digest }
   }
 
-  /** Like {@link small}, for many files with one call of the store. */
+  /**
+   * Stores many in-memory, single-chunk files with one call to the store. This is the batched form
+   * of {@link small}.
+   */
   async manySmall(files: readonly Uint8Array[], options: AbortOptions = {}): Promise<Ingested[]> {
     const { chunking, onRead, onlyHash, lease } = this.#init
     const { hashes, store } = this.#components
@@ -117,8 +135,9 @@ export class Ingest {
   }
 
   /**
-   * Reads the source to its end. Nothing is durable before the caller's barrier. Rejects with the
-   * error of the reader or the store, after all work that it started has ended.
+   * Reads the source to the end and stores it as one file. Nothing is durable until the caller
+   * issues a barrier. If the reader or the store fails, rejects with that error once all started
+   * work has finished.
    */
   async stream(reader: ByteReader, options: IngestOptions = {}): Promise<Ingested> {
     const { hashes, slabs } = this.#components
@@ -133,7 +152,8 @@ export class Ingest {
     const builder = new FileTreeBuilder(this.#init.chunking, (block) =>
       this.#put([{ ...block, kind: 'manifest' }], result, storing),
     )
-    // Not a `SerialQueue`: an error must stop everything after it.
+    // A promise chain is used instead of a `SerialQueue`, because an error must stop all subsequent
+    // work.
     let inOrder: Promise<void> = Promise.resolve()
     let hashedBefore: Promise<unknown> = Promise.resolve()
     let runs = 0
@@ -141,7 +161,7 @@ export class Ingest {
     try {
       while (true) {
         await backlog.acquire()
-        // Waits before taking a slab, so that a slow source doesn't block other callers.
+        // Wait for data before taking a slab, so that a slow source doesn't block other callers.
         await cutter.gather({ signal })
         const slab = await slabs.acquire({ signal })
         let run: Run
@@ -168,7 +188,7 @@ export class Ingest {
           return all.map(({ digest }) => digest)
         })
         hashedBefore = chunks
-        // An error stops the reader and the other runs. It is thrown at the end.
+        // An error aborts the reader and the other runs, and is rethrown at the end.
         work.catch((error) => controller.abort(error))
         inOrder = inTurn(inOrder, work)
           .then(async (digests) => {
@@ -196,11 +216,14 @@ export class Ingest {
     }
   }
 
-  /** Stores a file that fits into one slab. Its chunks and its manifest take one call of the store. */
+  /**
+   * Stores a file that fits into one slab, writing its chunks and manifest with a single call to
+   * the store.
+   */
   async #onlyRun(buffer: Uint8Array, run: Run, options: IngestOptions): Promise<Ingested> {
     const bytes = buffer.subarray(0, run.bytes)
     const hashing = Promise.resolve(options.sha256?.() ?? this.#components.hashes.digest(bytes))
-    // The hash of a file with one chunk is that chunk's digest.
+    // The hash of a single-chunk file equals that chunk's digest.
     const blocks: NewChunk[] =
       run.sizes.length === 1
         ? [{ digest: await hashing, kind: 'chunk', bytes }]
@@ -217,8 +240,8 @@ export class Ingest {
   }
 
   /**
-   * Cuts a part of a file, and passes its chunks to the sink. Stores nothing, and makes no manifest. Rejects like
-   * {@link stream}.
+   * Splits part of a file into chunks and passes them to the sink, without storing them or building
+   * a manifest. Errors are handled as in {@link stream}.
    */
   async part(reader: ByteReader, { cutter, sink, whole, isSerial }: PartOptions): Promise<void> {
     const runs = new RunCutter(reader, cutter)
@@ -283,13 +306,17 @@ export class Ingest {
 }
 
 export interface SmallTree extends Pick<Ingested, 'cid' | 'sizeBytes' | 'chunks'> {
-  /** The sha2-256 of the file's bytes. */
+  /** SHA-256 of the file's data. */
   digest: Digest
-  /** The chunk and its manifest. One call stores both, which is faster for small files. */
+  /** The file's only chunk and its manifest. Storing both in one call is faster for small files. */
   blocks: readonly NewChunk[]
 }
 
-/** Hashes a file that fits into one chunk, and creates its manifest. @param known its sha2-256, if the caller has it */
+/**
+ * Hashes a file that fits into one chunk and builds its manifest.
+ *
+ * @param known the file's SHA-256, if the caller already has it
+ */
 export async function smallTree(
   bytes: Uint8Array,
   hashes: HashPool,
@@ -308,15 +335,16 @@ export async function smallTree(
   return { ...(await builder.finish(digest)), digest, blocks }
 }
 
-/** All blocks of these files. Blocks that several files have are listed once. */
+/** Returns the blocks of all the given files, without duplicates. */
 export function blocksOf(trees: readonly Pick<SmallTree, 'blocks'>[]): NewChunk[] {
   const blocks = trees.flatMap((tree) => tree.blocks)
   return [...new Map(blocks.map((block) => [digestKey(block.digest), block])).values()]
 }
 
 /**
- * Waits until both `before` and `work` have settled. Rejects if either failed, else returns the
- * result of `work`. So awaiting the last task of a chain means that all of them have ended.
+ * Waits until both `before` and `work` have settled. Rejects if either one failed, and otherwise
+ * returns the result of `work`. Awaiting the last task of such a chain therefore guarantees that
+ * all of its tasks have finished.
  */
 export async function inTurn<T>(before: Promise<unknown>, work: Promise<T>): Promise<T> {
   await Promise.allSettled([before, work])
@@ -328,7 +356,7 @@ export async function inTurn<T>(before: Promise<unknown>, work: Promise<T>): Pro
 interface Run {
   sizes: number[]
   bytes: number
-  /** True when the source ended with this run. */
+  /** True if this is the last run of the source. */
   last: boolean
 }
 
@@ -336,7 +364,9 @@ interface Run {
 class RunCutter {
   readonly #reader: ByteReader
   readonly #cutter: Cutter
-  /** Bytes read after the last complete chunk. They go to the start of the next slab. */
+  /**
+   * Leftover bytes after the last complete chunk. They are copied to the start of the next slab.
+   */
   #carried: Uint8Array = new Uint8Array(0)
   readonly #chunkMax: number
 
@@ -346,7 +376,7 @@ class RunCutter {
     this.#chunkMax = cutter.maxBytes
   }
 
-  /** Waits for enough bytes for at least one chunk. */
+  /** Waits until enough data is available for at least one chunk. */
   async gather(options: AbortOptions): Promise<void> {
     const carried = this.#carried.length
     if (this.#reader.hasEnded) return

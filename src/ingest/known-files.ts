@@ -1,9 +1,10 @@
 /**
- * Remembers the result of reading each local file, so that unchanged files are not read again.
+ * Caches the result of reading each local file, so that unchanged files are not read again.
  *
- * A file counts as unchanged while its path, device, inode, size and both times are the same. A
- * remembered result is only used while all chunks of the file are stored. The table is a cache:
- * rows may be lost at any time, and no write is synced.
+ * A file counts as unchanged as long as its path, device, inode, size, mtime and ctime are the
+ * same. A cached result is used only if all of the file's chunks are still stored, either locally
+ * or on other nodes. Because the table is only a cache, writes are not synced and rows may be lost
+ * at any time.
  */
 import { createHash, randomInt } from 'node:crypto'
 import type { BigIntStats } from 'node:fs'
@@ -13,26 +14,30 @@ import type { ChunkStore, Lease, MetaDb } from '../store/index.js'
 import type { Ingested } from './ingest.js'
 
 /**
- * A file that is written twice within one clock tick of its file system keeps its times, and FAT
- * has ticks of two seconds. So a file is remembered only if it had not changed for this long.
+ * Time for which a file must have been unchanged before its result is cached. A file that is
+ * written twice within one timestamp tick of its file system keeps the same times, and a tick on
+ * FAT is two seconds.
  */
 const CLOCK_TICK_MS = 3_000
 /**
- * Linux writes a file's bytes to the disk up to 30 seconds after its times. A power cut in
- * between leaves old bytes with new times. So the result for a recently changed file is valid
- * only until the next boot.
+ * Age below which a file's cached result is valid only until the next boot. Linux may write a
+ * file's data to disk up to 30 seconds after its timestamps, so a power failure in between leaves
+ * old data with new timestamps.
  */
 const WRITTEN_BACK_MS = 60_000
-/** Each row takes about 130 bytes. */
+/** Maximum number of rows in the cache. Each row takes about 130 bytes. */
 const ROWS_MAX = 2_000_000
 const ROWS_TOGETHER = 1_000
-/** After a crash, the files of at most this many bytes are read again. */
+/**
+ * Total size, in bytes, of the files whose rows are buffered before a flush. It bounds how much
+ * data is read again after a crash.
+ */
 const BYTES_TOGETHER = 64 * 1024 * 1024
 const CHUNKS_TOGETHER = 512
 
 /**
- * Sizes of the fields: format (1), boot (4), identity (40), number of chunks (8), manifest (32),
- * content (32).
+ * Size of a row in bytes. The fields are: format (1), boot ID (4), file identity (40), number of
+ * chunks (8), manifest digest (32) and content hash (32).
  */
 const ROW_BYTES = 117
 const FORMAT = 1
@@ -50,7 +55,9 @@ export interface KnownFilesComponents {
 
 interface FindOptions extends AbortOptions {
   lease?: Lease
-  /** Whether other nodes keep a file, so that it need not be stored here. */
+  /**
+   * Checks whether other nodes store a file, in which case it does not need to be stored locally.
+   */
   isKept?: ((cid: Ingested['cid']) => Promise<boolean>) | undefined
 }
 
@@ -76,8 +83,8 @@ export class KnownFiles {
   }
 
   /**
-   * Returns the remembered result for each file, or undefined when the file must be read. The
-   * lease protects the chunks of the files that were found.
+   * Returns the cached result for each file, or undefined if the file must be read. The lease
+   * protects the chunks of the files that were found from garbage collection.
    */
   async find(
     files: readonly LocalFile[],
@@ -86,7 +93,7 @@ export class KnownFiles {
   ): Promise<(Ingested | undefined)[]> {
     const rows = await this.#table.getMany(files.map(({ path }) => keyOf(path, chunking)))
     const known = rows.map((row, i) => row && this.#parse(row, files[i]!.stats))
-    // For a file with one chunk, these two digests are all that must be checked.
+    // For a single-chunk file, checking these two digests is enough.
     const digests = known.flatMap((file) => (file ? [digestOf(file.cid), file.sha256] : []))
     if (digests.length === 0) return known
     const here = (await this.#store.has(digests, options)).values()
@@ -106,10 +113,11 @@ export class KnownFiles {
   }
 
   /**
-   * Remembers the result of reading a file, unless the file had changed in the 3 seconds before. See {@link flush}.
+   * Caches the result of reading a file, unless the file had changed within 3 seconds before it was
+   * read. Rows are buffered; see {@link flush}.
    *
-   * @param readAtMs when reading began, in milliseconds since the epoch. The file must have matched `stats` before and
-   * after it
+   * @param readAtMs when reading started, in milliseconds since the epoch. The file must have
+   *   matched `stats` both before and after the read
    */
   add(
     { path, stats }: LocalFile,
@@ -133,7 +141,10 @@ export class KnownFiles {
       void this.flush()
   }
 
-  /** Writes the added rows. Never rejects, because a failing cache must not fail a publish. */
+  /**
+   * Writes the buffered rows to the database. Never rejects, because a cache failure must not fail
+   * a publish.
+   */
   flush(): Promise<void> {
     return this.#writing.run(() => this.#write()).catch(() => {})
   }
@@ -144,8 +155,8 @@ export class KnownFiles {
     this.#waitingBytes = 0
     if (waiting.length === 0) return
     this.#rows ??= Number((await this.#table.get(ROWS)) ?? 0)
-    // Emptying the table costs one reading of all files. Finding the rows of deleted files would
-    // cost more.
+    // Clear the whole table when it is full. Rereading all files once is cheaper than finding the
+    // rows of deleted files.
     if (this.#rows + waiting.length > this.#rowsMax) {
       await this.#table.clear()
       this.#rows = 0
@@ -170,7 +181,7 @@ export class KnownFiles {
     }
   }
 
-  /** Whether every chunk and manifest of a file is stored. */
+  /** Checks whether all chunks and manifests of a file are in the local store. */
   async #hasTree({ cid }: Ingested, options: FindOptions): Promise<boolean> {
     const load = async (cid: Ingested['cid']) => {
       const found = await this.#store.get(digestOf(cid), options)
@@ -189,7 +200,7 @@ export class KnownFiles {
       }
       return await areHere()
     } catch (error) {
-      // A manifest is missing or damaged. It is stored again when the file is read.
+      // A manifest is missing or corrupt. Reading the file stores it again.
       if (['INVALID_ARGUMENT', 'DATA_LOSS'].includes(toDpsError(error).code)) return false
       throw error
     }
@@ -198,13 +209,19 @@ export class KnownFiles {
 
 const ANY_BOOT = 0
 
-/** Identifies this boot of the system, or this process where the system has no id for it. */
+/**
+ * Returns an ID for the current system boot, or a random one for this process if the system
+ * provides no boot ID.
+ */
 function currentBoot(): number {
   const id = bootId()
   return id === undefined ? randomInt(1, 2 ** 32) : Number.parseInt(id.slice(0, 8), 16) || 1
 }
 
-/** Key of the number of rows written since the table was empty. All other keys are longer. */
+/**
+ * Key under which the number of rows written since the table was last cleared is stored. It cannot
+ * collide with other keys, which are all longer.
+ */
 const ROWS = 'rows'
 
 function keyOf(path: string, chunking: Chunking): string {

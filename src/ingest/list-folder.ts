@@ -1,4 +1,4 @@
-/** Reads a folder of this machine. Everything that publishes or puts local folders uses this. */
+/** Lists local folders. All code that publishes or puts a local folder uses this module. */
 import type { BigIntStats } from 'node:fs'
 import { lstat, readdir, readlink } from 'node:fs/promises'
 import { join, sep } from 'node:path'
@@ -8,13 +8,19 @@ import type { Attributes } from '../metadata/index.js'
 import { pathError } from './paths.js'
 import type { PublishFilter } from './publish-filter.js'
 
-/** Number of entries whose attributes are read at the same time, to hide the latency of a disk. */
+/** Number of entries whose attributes are read concurrently, to hide disk latency. */
 const ENTRIES_TOGETHER = 128
 const PERMISSIONS = 0o7777n
-/** The namespace has 64 bits for nanoseconds: from 1677 to 2262. Some file systems have more. */
+/**
+ * Largest timestamp that the namespace can store. It uses 64-bit nanoseconds, which cover the years
+ * 1677 to 2262, while some file systems have a wider range.
+ */
 const TIME_NS_MAX = 2n ** 63n - 1n
 
-/** An entry of a local folder. `path` is the folder joined with `name`, and `stats` are those of `lstat`. */
+/**
+ * An entry of a local folder. `path` is the folder's path joined with `name`, and `stats` comes
+ * from `lstat`.
+ */
 export interface FoundEntry {
   name: string
   path: string
@@ -31,16 +37,17 @@ export interface LostEntry {
 }
 
 export interface ListFolderOptions extends AbortOptions {
-  /** Leaves out the entries that are not to be published. */
+  /** Excludes the entries that should not be published. */
   filter?: PublishFilter | undefined
 }
 
 /**
- * Lists a folder in byte order of the names, some entries at a time. Symbolic links are listed and
- * never followed, and the system refuses paths of more than 4,096 bytes. So a walk that lists the
- * folders which this returns always ends.
+ * Lists a folder in pages, sorted by name in byte order. Symbolic links are listed but never
+ * followed, and the operating system rejects paths longer than 4,096 bytes, so a recursive walk
+ * built on this function always terminates.
  *
- * @throws the error of the system, with the path, when the folder can't be listed at all; the errors of the filter
+ * @throws the system error, with the path added, if the folder cannot be listed at all; any error
+ *   from the filter
  */
 export async function listFolder(
   folder: string,
@@ -53,7 +60,7 @@ export async function listFolder(
   return entriesOf(folder, names, await options.filter?.open(folder, names), options)
 }
 
-/** Like {@link listFolder}, one entry at a time. */
+/** Lists a folder like {@link listFolder}, but yields one entry at a time instead of pages. */
 export async function folderEntries(
   folder: string,
   options: ListFolderOptions,
@@ -89,12 +96,12 @@ async function* entriesOf(
   }
 }
 
-/** Returns the target of a symlink, with `/` between its names also on Windows. */
+/** Returns the target of a symbolic link, with `/` as the separator even on Windows. */
 export async function readTarget(path: string): Promise<string> {
   return nameOfBytes(await readlink(localPath(path), { encoding: 'buffer' })).replaceAll(sep, '/')
 }
 
-/** The attributes of a local file as the namespace stores them. */
+/** Converts the stats of a local file to the attributes that the namespace stores. */
 export function attributesOf(stats: BigIntStats, platform = process.platform): Attributes {
   const { uid, gid, mtimeNs: given } = stats
   const mode = platform === 'win32' ? modeOnWindows(stats) : stats.mode
@@ -103,8 +110,9 @@ export function attributesOf(stats: BigIntStats, platform = process.platform): A
 }
 
 /**
- * Windows has only a read-only flag, which means nothing for folders, and Node.js reports 0666 or 0444. On other systems,
- * everybody could change such a file, and nobody could enter such a folder.
+ * Returns a sensible POSIX mode for a file on Windows. Windows has only a read-only flag, which is
+ * meaningless for folders, so Node.js reports 0666 or 0444. On other systems, 0666 would make a
+ * file world-writable, and either mode would make a folder impossible to enter.
  */
 function modeOnWindows(stats: BigIntStats): bigint {
   return stats.isDirectory() ? 0o755n : stats.mode & 0o644n

@@ -15,36 +15,42 @@ import {
 import { readFile } from './read-file.js'
 import type { SmallReads } from './small-reads.js'
 
-/** Fewer small files in a folder aren't worth a worker. */
+/** Minimum number of small files for which a batched read in a worker thread is worthwhile. */
 const TOGETHER_MIN = 16
 
 export interface LocalEntry extends FoundEntry {
-  /** The result of an earlier reading, if the file has not changed since. */
+  /** The cached result of an earlier read, if the file has not changed since. */
   known: Ingested | undefined
-  /** Set for a small file that is being stored together with others. Its result is undefined if the file couldn't be read. */
+  /**
+   * Set for a small file that is being stored as part of a batch. Resolves to its result, or to
+   * undefined if the file could not be read.
+   */
   storing?: (() => Promise<Ingested | undefined>) | undefined
 }
 
 export interface LocalFilesComponents {
   ingest: Ingest
   known: Pick<KnownFiles, 'find' | 'add'>
-  /** With this, small files are stored together while their folder is listed. */
+  /** If set, small files are read and stored in batches while their folder is being listed. */
   smallReads?: SmallReads
 }
 
 export interface LocalFilesInit {
   chunking: Chunking
-  /** Undefined when nothing is stored. Then earlier results are not used either. */
+  /**
+   * The lease that protects the stored chunks. It is undefined if nothing is stored, in which case
+   * cached results are not used either.
+   */
   lease: Lease | undefined
   /** Reads every file, even unchanged ones. */
   forceRead: boolean
-  /** Whether other nodes keep a file, so that it need not be read again. */
+  /** Checks whether other nodes store a file, in which case it does not need to be read again. */
   isKept?(cid: Ingested['cid']): Promise<boolean>
-  /** Called with the size of each file that need not be read. */
+  /** Called with the size of each file that does not need to be read. */
   onKnown(bytes: number): void
 }
 
-/** Lists and stores local files, and skips those that `KnownFiles` has as unchanged. */
+/** Lists and stores local files, skipping those that `KnownFiles` reports as unchanged. */
 export class LocalFiles {
   readonly #components: LocalFilesComponents
   readonly #init: LocalFilesInit
@@ -54,7 +60,10 @@ export class LocalFiles {
     this.#init = init
   }
 
-  /** Lists a folder in byte order of the names. Rejects when it can't be listed. */
+  /**
+   * Lists a folder sorted by name in byte order, with the cached result for each unchanged file.
+   * Rejects if the folder cannot be listed.
+   */
   async list(
     folder: string,
     { filter, ...options }: ListFolderOptions = {},
@@ -62,7 +71,10 @@ export class LocalFiles {
     return this.#entries(await listFolder(folder, { ...options, filter }), options)
   }
 
-  /** Prepares the next page while the caller works on the current one. */
+  /**
+   * Yields the entries of each page, prefetching the next page while the caller processes the
+   * current one.
+   */
   async *#entries(
     pages: AsyncIterable<(FoundEntry | LostEntry)[]>,
     options: AbortOptions,
@@ -105,7 +117,7 @@ export class LocalFiles {
     const { smallReads } = this.#components
     if (smallReads === undefined || files.length < TOGETHER_MIN) return new Map()
     const all = this.#storeTogether(smallReads, files, options)
-    // The error is thrown when one of the files is asked for.
+    // Any error is thrown later, when the result for one of the files is requested.
     all.catch(() => {})
     return new Map(files.map((file) => [file, async () => (await all).get(file)]))
   }
@@ -140,8 +152,8 @@ export class LocalFiles {
   }
 
   /**
-   * Stores a file, unless it is stored already. Then `isKnown` is true, and the sink gets nothing. `changed` is true
-   * when the file was modified while it was read.
+   * Stores a file. If it is already stored, `isKnown` is true and the sink receives nothing.
+   * `changed` is true if the file was modified while it was being read.
    */
   async store(
     file: LocalFile & Partial<LocalEntry>,

@@ -1,4 +1,7 @@
-/** Checks local paths that are published, and describes errors of single files. */
+/**
+ * Validates the local paths given to publish and put, and formats errors that affect individual
+ * files.
+ */
 import type { BigIntStats } from 'node:fs'
 import { lstat } from 'node:fs/promises'
 import { DpsError, toDpsError, withPath } from '../base/index.js'
@@ -12,11 +15,12 @@ import {
 import type { Notice, PublishOptions, PublishSource } from './types.js'
 
 /**
- * Checks a path that the caller wants to store, and returns its attributes.
+ * Checks that a local path can be stored, and returns its stats.
  *
- * @param verb the command, for hints
- * @throws NOT_FOUND or PERMISSION_DENIED from the file system; INVALID_ARGUMENT for a symlink, a special file, or a
- * folder without `recursive`; FAILED_PRECONDITION (reason NEEDS_UPLOAD) if the node sees another file at this path
+ * @param verb the name of the command, for use in hints
+ * @throws NOT_FOUND or PERMISSION_DENIED from the file system; INVALID_ARGUMENT for a symbolic
+ *   link, a special file, or a folder without `recursive`; FAILED_PRECONDITION (reason
+ *   NEEDS_UPLOAD) if the node sees a different file at this path than the caller does
  */
 export async function checkSource(
   source: PublishSource,
@@ -52,14 +56,16 @@ export async function checkSource(
 }
 
 /**
- * Returns the notice for an entry that is left out because of its own error.
- * @throws any other error, because it concerns the whole operation
+ * Returns the notice for an entry that is skipped because of an error that affects only that entry.
+ *
+ * @throws any other error, because it affects the whole operation
  */
 export function leftOut(path: string, error: unknown): Notice {
   const { code } = toDpsError(error)
   const readable = readableName(path)
   const cause = error instanceof DpsError ? error.cause : error
-  // A store that can't write fails with the same codes, but that concerns all files.
+  // A failing store uses the same error codes, but that affects all files, so accept only system
+  // call errors.
   if (!(cause instanceof Error && 'syscall' in cause)) throw error
   if (code === 'NOT_FOUND') {
     const message = `${readable} was deleted while its folder was read`
@@ -71,8 +77,8 @@ export function leftOut(path: string, error: unknown): Notice {
 }
 
 /**
- * Adds the path to an error of a local file, and sets the exit code to 1 (4 when it doesn't
- * exist).
+ * Adds the path to a system error from a local file, and sets the exit code to 1, or to 4 if the
+ * file does not exist. Other errors are returned unchanged.
  */
 export function pathError(path: string, error: unknown): unknown {
   if (!(error instanceof Error) || !('syscall' in error)) return error
@@ -85,9 +91,10 @@ export function pathError(path: string, error: unknown): unknown {
 }
 
 /**
- * Returns the chunking that the options select.
+ * Returns the chunking configuration that the options select.
  *
- * @throws INVALID_ARGUMENT for a chunk size outside of 64 KiB to 4 MiB, or together with `fastcdc`
+ * @throws INVALID_ARGUMENT if the chunk size is not between 64 KiB and 4 MiB, or is combined with
+ *   `fastcdc`
  */
 export function chunkingOf(options: Pick<PublishOptions, 'chunker' | 'chunkSizeBytes'>): Chunking {
   if (options.chunker === 'fastcdc') {

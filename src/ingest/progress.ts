@@ -17,14 +17,17 @@ export class ProgressReporter {
   #doneBytes = 0
   #unreadBytes = 0
   #totalBytes = 0
-  /** The number of files so far. The caller counts them. */
+  /** Number of files processed so far. The caller increments it. */
   files = 0
 
   constructor(push: (event: PublishProgress) => void) {
     this.#push = push
   }
 
-  /** Counts the total in the background. Until then it is reported as 0. */
+  /**
+   * Starts computing the total size of the sources in the background. The total is reported as 0
+   * until it is known.
+   */
   expect(sources: readonly LocalFile[], filterOf?: FilterOfRoot): void {
     totalBytes(sources, { signal: this.#ended.signal, filterOf }).then(
       (bytes) => {
@@ -34,18 +37,22 @@ export class ProgressReporter {
     )
   }
 
+  /** Adds bytes that have just been read to the progress. */
   read(bytes: number): void {
     this.#doneBytes += bytes
     this.#report()
   }
 
-  /** Adds the bytes of unchanged files, which are stored already and need not be read. */
+  /**
+   * Adds the size of an unchanged file to the progress. Such a file is already stored and does not
+   * need to be read.
+   */
   skipped(bytes: number): void {
     this.#unreadBytes += bytes
     this.read(bytes)
   }
 
-  /** Stops counting the total. */
+  /** Cancels the background computation of the total. */
   end(): void {
     this.#ended.abort()
   }

@@ -1,4 +1,7 @@
-/** Decides which entries of a local folder are published: not the hidden ones, and not those that a `.dpsignore` lists. */
+/**
+ * Decides which entries of a local folder are published. Hidden entries and entries that match a
+ * `.dpsignore` are excluded.
+ */
 import { isUtf8 } from 'node:buffer'
 import { readFile, stat } from 'node:fs/promises'
 import { basename, dirname, join, relative, resolve, sep } from 'node:path'
@@ -7,29 +10,38 @@ import { localPath, readableName } from '../content/index.js'
 import { IgnorePatterns, tooComplexLines } from '../parsing/index.js'
 import type { ExcludedEntries } from './types.js'
 
-/** Maximum size of a `.dpsignore`. Sync has the same limit. */
+/** Maximum size, in bytes, of a `.dpsignore` file. Sync uses the same limit. */
 const IGNORE_FILE_BYTES_MAX = 1024 * 1024
-/** Maximum number of excluded entries that are reported by name. With paths of 4 KiB, they still fit into one message. */
+/**
+ * Maximum number of excluded entries that are reported by name. Even with 4 KiB paths, they fit
+ * into one message.
+ */
 const EXCLUDED_LISTED_MAX = 100
 
 export interface PublishFilterInit {
-  /** Also publishes entries whose names begin with a dot. @default false */
+  /**
+   * Also publishes entries whose names start with a dot.
+   *
+   * @default false
+   */
   hidden?: boolean | undefined
-  /** Receives the entries that are excluded. Several filters may share it. */
+  /** Collects the excluded entries. Several filters may share one object. */
   excluded?: ExcludedEntries
 }
 
 /**
- * The filter for one published folder. `listFolder` applies it, and must list each folder before its subfolders.
+ * Filters the entries of one published folder tree. It is applied by `listFolder`, and each folder
+ * must be listed before its subfolders.
  *
- * A `.dpsignore` applies to its own folder and everything below it. A negation has an effect only within its file, so
- * a subfolder can't publish what a folder above it excludes. Files above the root are not read, because the CID of a
- * folder must not depend on where the folder is. The root itself is never excluded.
+ * A `.dpsignore` applies to its own folder and everything under it. A negated pattern has an effect
+ * only within its own file, so a subfolder cannot re-include what a parent folder excludes. Ignore
+ * files above the root are not read, because a folder's CID must not depend on the folder's
+ * location. The root itself is never excluded.
  */
 export class PublishFilter {
   readonly #root: string
   readonly #init: PublishFilterInit
-  /** By the absolute path of their folder. */
+  /** The parsed `.dpsignore` files, by the absolute path of their folder. */
   readonly #patterns = new Map<string, IgnorePatterns>()
 
   constructor(root: string, init: PublishFilterInit) {
@@ -38,11 +50,13 @@ export class PublishFilter {
   }
 
   /**
-   * Reads the rules for a folder, and returns a function that tells whether one of its entries is published. That
-   * function records the entries that it rejects, so call it once for each. `isFolder` is undefined if the kind is unknown.
+   * Loads the rules for a folder, and returns a predicate that reports whether one of its entries
+   * is published. The predicate records the entries that it rejects, so call it only once per
+   * entry. `isFolder` is undefined if the entry's type is unknown.
    *
-   * @param names all entries of the folder
-   * @throws FAILED_PRECONDITION if the folder has a `.dpsignore` that can't be read or applied completely
+   * @param names the names of all entries in the folder
+   * @throws FAILED_PRECONDITION if the folder has a `.dpsignore` that cannot be read or fully
+   *   applied
    */
   async open(
     given: string,
@@ -62,7 +76,8 @@ export class PublishFilter {
     const { hidden, excluded } = this.#init
     return (name, isFolder) => {
       const isHidden = !hidden && name.startsWith('.')
-      // A pattern comes first, because `--hidden` would not bring such an entry back.
+      // Report a pattern match in preference to "hidden", because `--hidden` would not include such
+      // an entry.
       const ignored = isIgnored(name, isFolder ?? true) || isIgnored(name, isFolder ?? false)
       if (!ignored && !isHidden) return true
       if (excluded === undefined) return false
@@ -74,7 +89,10 @@ export class PublishFilter {
     }
   }
 
-  /** Returns the patterns of the folder and its ancestors, each with the path from their own folder to this one. */
+  /**
+   * Returns the ignore patterns of a folder and its ancestors, each with the relative path from
+   * their own folder to this one.
+   */
   #listsFor(folder: string): { patterns: IgnorePatterns; prefix: string }[] {
     const lists = []
     for (let above = folder, prefix = ''; ; above = dirname(above)) {
@@ -90,9 +108,13 @@ function withSlashes(path: string): string {
   return path.replaceAll(sep, '/')
 }
 
-/** Follows a symlink, because people link `.dpsignore` to `.gitignore`. */
+/**
+ * Reads and parses a `.dpsignore` file. Follows symbolic links, because users often link
+ * `.dpsignore` to `.gitignore`.
+ */
 async function readPatterns(path: string): Promise<IgnorePatterns> {
-  // The error has no cause, because a walker would take a system error for one that concerns only this entry.
+  // Don't attach a cause, because the walker would treat a system error as affecting only this
+  // entry.
   const refusal = (problem: string) =>
     new DpsError('FAILED_PRECONDITION', `${readableName(path)} ${problem}`, {
       hint: 'its folder was not published, because it may contain private files; fix or remove that file',
@@ -105,9 +127,11 @@ async function readPatterns(path: string): Promise<IgnorePatterns> {
     throw refusal('must be a regular file of at most 1 MiB')
   }
   const bytes = await readFile(localPath(path)).catch(unreadable)
-  // Windows PowerShell writes UTF-16 or a legacy code page, and no such pattern would match.
+  // Windows PowerShell writes UTF-16 or a legacy code page, in which case none of the patterns
+  // would match.
   if (bytes.includes(0) || !isUtf8(bytes)) throw refusal('is not UTF-8 text')
-  // macOS stores accents in names as separate characters, and editors don't.
+  // Normalize, because macOS stores accents in file names as separate combining characters, while
+  // editors don't.
   const text = new TextDecoder().decode(bytes).normalize()
   const [line] = tooComplexLines(text)
   if (line !== undefined) throw refusal(`has too many wildcards in line ${line}`)

@@ -9,7 +9,10 @@ import type { LocalFile } from './known-files.js'
 import { pathError } from './paths.js'
 import { FileReader } from './reader.js'
 
-/** These take half the processor time of a `FileHandle`, which matters for many small files. */
+/**
+ * Promise wrappers around raw file descriptors. They use half the CPU time of a `FileHandle`, which
+ * matters for many small files.
+ */
 const openFile = (path: string | Buffer) =>
   new Promise<number>((resolve, reject) => {
     fs.open(path, 'r', (error, file) => (error ? reject(error) : resolve(file)))
@@ -18,7 +21,10 @@ const readBytes = promisify(fs.read)
 const statFile = promisify(fs.fstat)
 const closeFile = promisify(fs.close)
 
-/** `changed` is true when the file differed from `stats`, before or after it was read. */
+/**
+ * Reads a local file and stores it. `changed` is true if the file did not match `stats` before or
+ * after it was read.
+ */
 export async function readFile(
   ingest: Ingest,
   file: LocalFile,
@@ -44,10 +50,10 @@ export async function readFile(
   }
 }
 
-/** Reads the whole file. Returns undefined if it has changed. */
+/** Reads a small file into memory. Returns undefined if the file no longer matches `stats`. */
 async function readSmall({ path, stats }: LocalFile): Promise<Uint8Array | undefined> {
   const sizeBytes = Number(stats.size)
-  // One byte more than the file should have, to notice when it has grown.
+  // Read one byte more than the expected size, to detect whether the file has grown.
   const buffer = Buffer.allocUnsafe(sizeBytes + 1)
   const file = await openFile(localPath(path))
   try {

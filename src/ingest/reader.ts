@@ -1,30 +1,37 @@
-/**
- * Sources of bytes for publishing: a file, a pipe or an upload. All of them fill buffers in the
- * same way.
- */
+/** Readers that give files, pipes and uploads a common interface for filling buffers. */
 import type { FileHandle } from 'node:fs/promises'
 import { type AbortOptions, copyBytes, doneWith, raceSignal } from '../base/index.js'
 
 export interface ByteReader {
-  /** True when a call has found the end of the source. */
+  /** True once a call has reached the end of the source. */
   readonly hasEnded: boolean
   /**
-   * Resolves when `bytesMin` bytes can be read without waiting, or the source has ended. Waits a moment
-   * longer for up to `bytesMax`.
+   * Resolves once `bytesMin` bytes can be read without blocking, or the source has ended. Waits
+   * briefly for more data, up to `bytesMax` bytes.
    */
   gather(bytesMin: number, bytesMax: number, options?: AbortOptions): Promise<void>
-  /** Copies the bytes that are available without waiting to `into`, and returns their number. */
+  /**
+   * Copies the bytes that are available without blocking to `into`, and returns how many were
+   * copied.
+   */
   fill(into: Uint8Array, options?: AbortOptions): Promise<number>
 }
 
 /**
- * Time to wait for more bytes. Fast sources deliver several megabytes in it, and large pieces cost less than
- * many small ones.
+ * Time to wait for more data. A fast source delivers several megabytes in this time, and one large
+ * piece is cheaper to process than many small ones.
  */
 const GATHER_MS = 50
-/** The same for the first bytes. A file that ends within them takes one message to each holder, and one barrier there. */
+/**
+ * Time to wait for more data at the start of a file. A file that ends within this time needs only
+ * one message to each holder and one barrier there.
+ */
 const FIRST_GATHER_MS = 250
 
+/**
+ * A {@link ByteReader} that reads sequentially from an open file. The caller is responsible for
+ * closing the handle.
+ */
 export class FileReader implements ByteReader {
   readonly #handle: FileHandle
   hasEnded = false
@@ -33,8 +40,10 @@ export class FileReader implements ByteReader {
     this.#handle = handle
   }
 
+  /** Resolves immediately, because a file's data is always available. */
   async gather(): Promise<void> {}
 
+  /** Reads until `into` is full or the file ends, and returns the number of bytes read. */
   async fill(into: Uint8Array, options: AbortOptions = {}): Promise<number> {
     let filled = 0
     while (filled < into.length) {
@@ -51,14 +60,14 @@ export class FileReader implements ByteReader {
 }
 
 /**
- * Reads a stream. Bytes that have arrived stay in the pieces of the stream. So the caller needs no buffer
- * while it waits for a slow source.
+ * A {@link ByteReader} for a stream. Received data stays in the stream's own buffers, so the caller
+ * does not have to hold a buffer while it waits for a slow source.
  */
 export class StreamReader implements ByteReader {
   readonly #source: AsyncIterator<Uint8Array>
   #pieces: Uint8Array[] = []
   #bytes = 0
-  /** The next piece, which was requested and has not arrived yet. */
+  /** The pending request for the next piece, if any. */
   #next: Promise<IteratorResult<Uint8Array>> | undefined
   #gatherMs = FIRST_GATHER_MS
   hasEnded = false
@@ -67,6 +76,10 @@ export class StreamReader implements ByteReader {
     this.#source = source[Symbol.asyncIterator]()
   }
 
+  /**
+   * Buffers data from the stream until `bytesMax` bytes are available, the stream ends, or a short
+   * timeout has passed and at least `bytesMin` bytes are available.
+   */
   async gather(bytesMin: number, bytesMax: number, { signal }: AbortOptions = {}): Promise<void> {
     let interrupt: (() => void) | undefined
     let isLate = false
@@ -99,6 +112,9 @@ export class StreamReader implements ByteReader {
     }
   }
 
+  /**
+   * Moves buffered data to `into` without waiting for more, and returns the number of bytes copied.
+   */
   async fill(into: Uint8Array): Promise<number> {
     let filled = 0
     let used = 0
@@ -118,11 +134,11 @@ export class StreamReader implements ByteReader {
     return filled
   }
 
-  /** Tells the source that no more is read. */
+  /** Tells the source that no more data will be read. */
   async close(): Promise<void> {
     const closed = this.#source.return?.()
-    // While a requested piece is missing, `return` waits for it, perhaps for ever. So it is not
-    // awaited then.
+    // If a read is still pending, `return` waits for it, possibly forever, so don't await it in
+    // that case.
     if (this.#next === undefined) await closed
     else for (const ending of [closed, this.#next]) ending?.catch(() => {})
   }

@@ -1,6 +1,6 @@
 /**
- * Reads many small files with one message to a worker thread. Otherwise each of them wakes a thread four times, which
- * costs more than storing it.
+ * Reads many small files with a single message to a worker thread. Otherwise each file would wake a
+ * thread four times, which costs more than storing it.
  */
 import { once } from 'node:events'
 import { Worker } from 'node:worker_threads'
@@ -9,9 +9,10 @@ import { localPath } from '../content/index.js'
 import type { LocalFile } from './known-files.js'
 
 /**
- * Plain JavaScript in a string, because a file would have different paths under a test runner and in a bundle. It reads
- * the files one after the other into one buffer. It asks for one byte more than a file should have, to notice when it has
- * grown. `O_NONBLOCK` keeps it from waiting at a pipe that has replaced a file.
+ * Source code of the worker thread. It is plain JavaScript in a string, because a separate file
+ * would have different paths under the test runner and in the bundle. The worker reads the files
+ * sequentially into one buffer, requesting one byte more than each file's expected size to detect
+ * growth. `O_NONBLOCK` keeps it from blocking on a pipe that has replaced a file.
  */
 const WORKER_SOURCE = `
 'use strict'
@@ -47,15 +48,16 @@ interface Answer {
   offsets: (number | undefined)[]
 }
 
-/** Reads many small files at once in a worker thread. Call `close` at the end. */
+/** Reads batches of small files in a worker thread. Call `close` when done. */
 export class SmallReads {
   readonly #queue = new SerialQueue()
   #worker: Worker | undefined
   #isClosed = false
 
   /**
-   * Returns the bytes of each file. They are undefined if the file can't be read or differs from its `stats`: read it
-   * alone to learn why. The array is empty if the worker has failed or was closed.
+   * Returns the data of each file. An element is undefined if the file is unreadable or no longer
+   * matches its `stats`; read that file individually to find out why. The array is empty if the
+   * worker has failed or was closed.
    */
   read(files: readonly LocalFile[]): Promise<(Uint8Array | undefined)[]> {
     return this.#queue.run(() => this.#read(files))
@@ -80,6 +82,7 @@ export class SmallReads {
     }
   }
 
+  /** Terminates the worker thread. Later reads return an empty array. */
   close(): void {
     this.#isClosed = true
     void this.#worker?.terminate()

@@ -1,19 +1,23 @@
-/** Counts the total number of bytes to publish, while publishing is already running. */
+/** Computes the total number of bytes to publish, concurrently with the publish itself. */
 
 import { type AbortOptions, delay } from '../base/index.js'
 import type { LocalFile } from './known-files.js'
 import { listFolder } from './list-folder.js'
 import type { PublishFilter } from './publish-filter.js'
 
-/** Operations that take less time need no total. */
+/**
+ * Delay before folders are scanned, because an operation that finishes sooner does not need a
+ * total.
+ */
 const BEGIN_AFTER_MS = 300
 
-/** Returns a new filter for a folder that was given as a source, or undefined to include all its entries. */
+/** Returns a new filter for a source folder, or undefined to include all of its entries. */
 export type FilterOfRoot = (root: string) => PublishFilter | undefined
 
 /**
- * Returns the size of all files at and below these paths. Unreadable ones count as 0. It reads
- * the same folders as the publish, which is cheap because the system has them in its cache.
+ * Returns the total size, in bytes, of all files at or under the given paths. Unreadable entries
+ * count as 0. It scans the same folders as the publish, which is cheap because the operating system
+ * caches them.
  */
 export async function totalBytes(
   sources: readonly LocalFile[],

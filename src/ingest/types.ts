@@ -1,55 +1,71 @@
-/** The options and the events of storing files of this machine. */
+/** Options and events for storing local files. */
 import type { ErrorCode } from '../base/index.js'
 
 export type EntryKind = 'file' | 'directory'
 
 export interface PublishOptions {
-  /** Size of all chunks, from 64 KiB to 4 MiB. 0 or absent: it grows with the offset, see `AUTO_CHUNKING`. */
+  /**
+   * Fixed chunk size, from 64 KiB to 4 MiB. If it is 0 or omitted, the chunk size grows with the
+   * file offset (see `AUTO_CHUNKING`).
+   */
   chunkSizeBytes?: number
   /**
-   * How files are cut into chunks, which decides their CIDs. `fixed` cuts at offsets. `fastcdc` cuts by content (Xia et
-   * al., 2016), so that an insertion changes only the chunks around it; it takes no `chunkSizeBytes`.
+   * How files are split into chunks, which determines their CIDs. `fixed` splits at fixed offsets.
+   * `fastcdc` uses content-defined chunking (Xia et al., 2016), so that an insertion changes only
+   * the chunks around it; it cannot be combined with `chunkSizeBytes`.
    *
    * @default 'fixed'
    */
   chunker?: 'fixed' | 'fastcdc'
-  /** Only computes CIDs and stores nothing. */
+  /** Computes the CIDs without storing anything. */
   onlyHash?: boolean
-  /** Stores the content without a pin, so garbage collection may free it. */
+  /** Stores the data without pinning it, so garbage collection may delete it. */
   noPin?: boolean
   /** Number of copies to create on other peers. */
   replicate?: number
-  /** Removes the pin after this time; 0 or absent: never. */
+  /**
+   * Time, in milliseconds, after which the pin is removed. If it is 0 or omitted, the pin never
+   * expires.
+   */
   ttlMs?: number
-  /** Name of the pin. By default the name of the published file or folder. */
+  /** Name of the pin. Defaults to the name of the published file or folder. */
   name?: string
   /** Reads all files, including those that are unchanged since they were last read. */
   forceRead?: boolean
-  /** Counts the total number of bytes, for progress events. */
+  /** Computes the total number of bytes, so that progress events can report it. */
   total?: boolean
-  /** Also publishes the entries of folders whose names begin with a dot. See `PublishFilter`. */
+  /** Also publishes folder entries whose names start with a dot. See `PublishFilter`. */
   hidden?: boolean
-  /** Publishes all entries of folders, regardless of `hidden` and `.dpsignore`, as version 0.2.0 did. */
+  /**
+   * Publishes all entries of folders, regardless of `hidden` and `.dpsignore`, as version 0.2.0
+   * did.
+   */
   unfiltered?: boolean
 }
 
-/** The entries that a publish has left out on purpose. A folder counts as one entry. */
+/** The entries that a publish deliberately excluded. A folder counts as one entry. */
 export interface ExcludedEntries {
-  /** Number of entries that match a pattern of a `.dpsignore`. */
+  /** Number of entries that match a `.dpsignore` pattern. */
   ignored: number
-  /** Number of other entries whose names begin with a dot. */
+  /** Number of entries that were excluded only because their names start with a dot. */
   hidden: number
-  /** The first 100 of them, named as in `added` events. The path of a folder ends with a slash. */
+  /**
+   * Paths of the first 100 excluded entries, in the same form as in `added` events. Folder paths
+   * end with a slash.
+   */
   paths: string[]
 }
 
 /**
- * A local path as the caller sees it. `dev` and `ino` ensure that the node finds the same file
- * there.
+ * A local path as seen by the caller. `dev` and `ino` let the node verify that it sees the same
+ * file at that path.
  */
 export interface PublishSource {
   path: string
-  /** `stat.dev` and `stat.ino` in decimal. Empty: not checked (for callers in the same process). */
+  /**
+   * `stat.dev` and `stat.ino` as decimal strings. If empty, the check is skipped, which is meant
+   * for callers in the same process.
+   */
   dev: string
   ino: string
 }
@@ -58,18 +74,18 @@ export interface PublishProgress {
   type: 'progress'
   doneBytes: number
   /**
-   * The part of `doneBytes` that did not have to be read. Leave it out when estimating the
+   * The portion of `doneBytes` that did not have to be read. Exclude it when estimating the
    * remaining time.
    */
   unreadBytes: number
-  /** 0 while the total is being counted. */
+  /** Total number of bytes to process, or 0 while the total is still being computed. */
   totalBytes: number
   files: number
 }
 
 export type PublishEvent = PublishProgress | AddedEvent | PublishSummary | Notice
 
-/** One file or folder, reported only when its bytes are durable. */
+/** Event for one published file or folder, emitted only once its data is durable. */
 export interface AddedEvent {
   type: 'added'
   cid: string
@@ -77,43 +93,45 @@ export interface AddedEvent {
   kind: EntryKind
   sizeBytes: number
   chunks: number
-  /** Number of the item's bytes that were not stored before. */
+  /** Number of the item's bytes that were not already stored. */
   newBytes: number
 }
 
 export interface PublishSummary {
   type: 'summary'
-  /** The CID of the last source. Empty if there was none. */
+  /** CID of the last source, or an empty string if there were no sources. */
   root: string
   files: number
   sizeBytes: number
   newBytes: number
-  /** Number of entries that were left out. Each one was reported by a notice. */
+  /**
+   * Number of entries that were skipped because of an error. Each of them was reported in a notice.
+   */
   failed: number
-  /** Absent if no entry was excluded. */
+  /** The entries that were deliberately excluded. Omitted if there were none. */
   excluded?: ExcludedEntries
-  /** Whether the announcement has reached a peer already. */
+  /** Whether the announcement of the CID has already reached a peer. */
   announced: boolean
   /** One result for each attempt to create a copy on another peer. */
   copies: CopyResult[]
   copiesWanted: number
 }
 
-/** A peer that has a copy of a content, or that was asked to make one. */
+/** The result of asking one peer to store a copy, or a peer that already has one. */
 export interface CopyResult {
   peerId: string
-  /** An address of the peer, or `this node`. Empty if none is known. */
+  /** An address of the peer, `this node`, or an empty string if no address is known. */
   where: string
-  /** Empty when the copy was made. */
+  /** The error message, or an empty string if the copy succeeded. */
   error: string
-  /** The code of the error. */
+  /** The error code, if the copy failed. */
   code?: ErrorCode
 }
 
-/** Information for the user about something that did not make the whole operation fail. */
+/** A warning for the user about something that did not cause the whole operation to fail. */
 export interface Notice {
   type: 'notice'
-  /** Name of an error code, or SKIPPED, CHANGED or KEPT. */
+  /** The name of an error code, or one of SKIPPED, CHANGED and KEPT. */
   code: string
   message: string
   path: string

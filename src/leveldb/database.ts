@@ -10,23 +10,30 @@ import { corruptDatabase, type LevelFiles, type ScanOptions, scanLevel } from '.
 const EXIT_IN_USE = 11
 
 /**
- * A database with byte keys and values. It adds two methods that `level` doesn't declare, because browsers lack them.
+ * A LevelDB database with binary keys and values. The type adds two methods that `level` doesn't
+ * declare, because its browser implementation lacks them.
  */
 export type LevelDb = Level<Uint8Array, Uint8Array> & {
   compactRange(start: Uint8Array, end: Uint8Array): Promise<void>
   approximateSize(start: Uint8Array, end: Uint8Array): Promise<number>
 }
 
-/** LevelDB's options of the same names. Sizes are bytes. */
+/** Options that are passed to LevelDB under the same names. Sizes are in bytes. */
 export interface LevelDbInit {
   writeBufferSize: number
   maxFileSize: number
   cacheSize: number
-  /** @default true */
+  /**
+   * Whether to create the database if it doesn't exist.
+   * @default true
+   */
   createIfMissing?: boolean
 }
 
-/** Creates a database without compression. It opens itself one turn later, so create it through {@link openLevel}. */
+/**
+ * Creates a database handle with compression disabled. The handle opens itself on the next tick, so
+ * call this function through {@link openLevel}, which verifies the files first.
+ */
 export function levelDb(path: string, init: LevelDbInit): LevelDb {
   return durableLevel<Uint8Array, Uint8Array>(path, {
     keyEncoding: 'view',
@@ -37,7 +44,10 @@ export function levelDb(path: string, init: LevelDbInit): LevelDb {
   }) as LevelDb
 }
 
-/** Returns the innermost `LEVEL_…` code of an error and its causes. */
+/**
+ * Returns the innermost `LEVEL_…` code in an error's chain of causes, or undefined if there is
+ * none.
+ */
 export function levelCode(error: unknown): string | undefined {
   let found: string | undefined
   for (let at = error, depth = 0; at instanceof Error && depth < 8; at = at.cause, depth++) {
@@ -47,7 +57,10 @@ export function levelCode(error: unknown): string | undefined {
   return found
 }
 
-/** Joins the messages of an error and its causes. The innermost one is LevelDB's own. */
+/**
+ * Joins the messages of an error and its causes into one string. The innermost message is the one
+ * from LevelDB.
+ */
 export function levelMessage(error: unknown): string {
   const parts: string[] = []
   for (let at = error, depth = 0; at instanceof Error && depth < 8; at = at.cause, depth++) {
@@ -56,7 +69,10 @@ export function levelMessage(error: unknown): string {
   return parts.join(': ')
 }
 
-/** Whether a file is shorter than it should be, or has unreadable sectors. LevelDB says that only in words. */
+/**
+ * Checks whether an error means that a file is truncated or has unreadable sectors. LevelDB has no
+ * error code for this, so the message is matched.
+ */
 export function isUnreadable(error: unknown): boolean {
   return /invalid argument|input\/output/i.test(levelMessage(error))
 }
@@ -66,11 +82,12 @@ function isDiskFull(error: unknown): boolean {
 }
 
 /**
- * Converts a failure of LevelDB: FAILED_PRECONDITION (exit 11) if the database is in use, RESOURCE_EXHAUSTED if the
- * disk is full, DATA_LOSS if a file is corrupt or missing, and otherwise UNAVAILABLE. A `DpsError` stays as it is.
+ * Converts a LevelDB error to a `DpsError`. The code is FAILED_PRECONDITION (exit code 11) if the
+ * database is in use, RESOURCE_EXHAUSTED if the disk is full, DATA_LOSS if a file is corrupt or
+ * missing, and UNAVAILABLE otherwise. A `DpsError` is returned unchanged.
  *
- * @param what names the database in the message
- * @param hint only for DATA_LOSS
+ * @param what the name of the database in the error message
+ * @param hint the hint to attach if the result is DATA_LOSS
  */
 export function levelError(error: unknown, what: string, hint?: string): DpsError {
   if (error instanceof DpsError) return error
@@ -106,22 +123,27 @@ export function levelError(error: unknown, what: string, hint?: string): DpsErro
   return new DpsError('UNAVAILABLE', `${what}: ${detail}`, { cause: error })
 }
 
-/** The part of a database that {@link openLevel} needs. */
+/** The subset of a database's interface that {@link openLevel} needs. */
 export interface Openable {
   open(): Promise<void>
   once(event: 'closed', listener: () => void): unknown
 }
 
 export interface OpenLevelOptions extends ScanOptions {
-  /** Runs when the files have passed their check. It may refuse them by throwing. */
+  /**
+   * Called after the files have passed verification and before LevelDB opens them. Throw to prevent
+   * the open.
+   */
   beforeOpen?(files: LevelFiles): Promise<void>
 }
 
 /**
- * Verifies the files of a database (see `scanLevel`), opens it, and bounds its `LOG` until it is closed. Every database is
- * opened through this function, because LevelDB deletes whatever a corrupt MANIFEST doesn't name.
+ * Verifies the files of a database (see `scanLevel`), opens it, and limits the size of its `LOG`
+ * file until it is closed. Every database is opened through this function, because LevelDB deletes
+ * any file that a corrupt MANIFEST doesn't list.
  *
- * @throws DATA_LOSS if a file is corrupt or missing. Then nothing was changed. Also the other errors of {@link levelError}
+ * @throws DATA_LOSS if a file is corrupt or missing, in which case nothing has been modified. See
+ *   {@link levelError} for the other errors
  */
 export async function openLevel<DB extends Openable>(
   make: () => DB,
@@ -134,7 +156,7 @@ export async function openLevel<DB extends Openable>(
     const [fault] = files.faults
     if (fault !== undefined) throw corruptDatabase(path, fault)
     await beforeOpen?.(files)
-    // Created only now, because a database opens itself one turn after it is created.
+    // The handle is created only now, because it opens itself on the next tick.
     const db = make()
     await db.open()
     db.once('closed', boundInfoLog(path))

@@ -1,9 +1,10 @@
 /**
  * Creates LevelDB databases whose synced writes survive a power failure on every platform.
  *
- * On macOS, classic-level 3.0.0 syncs with fsync(2), which leaves the data in the drive's cache. Node.js syncs with
- * `F_FULLFSYNC` there, which also persists everything that was synced on that drive before (see fcntl(2)). So each
- * synced write is followed by one sync of the database's folder through Node.js. Other platforms use the plain class.
+ * On macOS, classic-level 3.0.0 syncs with fsync(2), which leaves the data in the drive's cache.
+ * Node.js uses `F_FULLFSYNC` there, which also persists everything that was previously synced to
+ * that drive (see fcntl(2)). So on macOS, each synced write is followed by a sync of the database's
+ * folder through Node.js. Other platforms use the plain `Level` class.
  */
 import { open } from 'node:fs/promises'
 import { type DatabaseOptions, Level } from 'level'
@@ -12,7 +13,10 @@ interface SyncOption {
   sync?: boolean
 }
 
-/** The methods that abstract-level calls for every write, including those of sublevels. Its types omit them. */
+/**
+ * The internal methods that abstract-level calls for every write, including writes to sublevels.
+ * Its type declarations omit them.
+ */
 interface WriteMethods {
   readonly location: string
   _put(key: unknown, value: unknown, options: SyncOption): Promise<void>
@@ -49,7 +53,10 @@ class FlushingLevel extends PlainLevel {
     return batch
   }
 
-  /** Unlike `syncFolder`, this ignores no error, because the write must not be acknowledged without the flush. */
+  /**
+   * Flushes the drive's cache after a synced write. Unlike `syncFolder`, it propagates every error,
+   * because the write must not be acknowledged without the flush.
+   */
   async #flush({ sync }: SyncOption): Promise<void> {
     if (!sync) return
     const folder = await open(this.location)
@@ -57,13 +64,20 @@ class FlushingLevel extends PlainLevel {
   }
 }
 
-/** Use this instead of `new Level()`, with the same arguments. */
+/**
+ * Creates a database whose synced writes survive a power failure. Use it instead of `new Level()`;
+ * it takes the same arguments.
+ */
 export function durableLevel<K, V>(path: string, options: DatabaseOptions<K, V>): Level<K, V> {
   if (process.platform !== 'darwin') return new Level<K, V>(path, options)
   return new FlushingLevel(path, options) as unknown as Level<K, V>
 }
 
-/** Deletes a database while holding its lock. @throws LEVEL_LOCKED if it is open */
+/**
+ * Deletes a database while holding its lock.
+ *
+ * @throws LEVEL_LOCKED if the database is open
+ */
 export function destroyLevel(path: string): Promise<void> {
   return (Level as unknown as { destroy(path: string): Promise<void> }).destroy(path)
 }

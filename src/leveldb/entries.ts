@@ -1,31 +1,44 @@
 /**
- * LevelDB's unit of data, an entry, in its two encodings: with an internal key in tables and MANIFEST, and in a write
- * batch in logs. (google/leveldb, db/dbformat.h and db/write_batch.cc)
+ * Encodes and decodes entries, LevelDB's unit of data. An entry has two encodings: tables and
+ * MANIFEST use internal keys, and logs use write batches. (google/leveldb, db/dbformat.h and
+ * db/write_batch.cc)
  */
 import { encodeFields, VarintReader } from './varint.js'
 
-/** An internal key is the user's key followed by a tag: u8 type and u56 sequence number, little-endian. */
+/**
+ * Size, in bytes, of the tag that follows the user key in an internal key: a u8 type and a u56
+ * sequence number, little-endian.
+ */
 export const TAG_BYTES = 8
 const [DELETION, VALUE] = [0, 1]
-/** A batch begins with the u64 sequence number of its first entry, and the u32 number of its entries. */
+/**
+ * Size, in bytes, of a write batch's header: the u64 sequence number of its first entry, and the
+ * u32 entry count.
+ */
 const BATCH_HEAD_BYTES = 12
-/** Sequence numbers count writes, so they stay far below 2^48. */
+/**
+ * Number of bytes of a sequence number that are read and written. Sequence numbers count writes, so
+ * they stay far below 2^48.
+ */
 const SEQUENCE_BYTES = 6
 
-/** One version of a row. Of the entries with the same key, the one with the highest sequence number is valid. */
+/**
+ * One version of a row. Among entries with the same key, the one with the highest sequence number
+ * is current.
+ */
 export interface LevelEntry {
   key: Buffer
   sequence: number
-  /** Undefined for a deletion. */
+  /** The row's value, or undefined if the entry is a deletion. */
   value: Buffer | undefined
 }
 
-/** Removes the tag from an internal key. */
+/** Returns the user key of an internal key by stripping its tag. */
 export function userKeyOf(internalKey: Buffer): Buffer {
   return internalKey.subarray(0, -TAG_BYTES)
 }
 
-/** Decodes an entry of a table. */
+/** Decodes a table entry from its internal key and value. */
 export function entryOf(internalKey: Buffer, value: Buffer): LevelEntry {
   const tag = internalKey.length - TAG_BYTES
   return {
@@ -35,7 +48,7 @@ export function entryOf(internalKey: Buffer, value: Buffer): LevelEntry {
   }
 }
 
-/** Returns the key of an entry as a table has it. */
+/** Returns the internal key of an entry, as it is stored in a table. */
 export function internalKeyOf({ key, sequence, value }: LevelEntry): Buffer {
   const tag = Buffer.alloc(TAG_BYTES)
   tag[0] = value === undefined ? DELETION : VALUE
@@ -43,7 +56,10 @@ export function internalKeyOf({ key, sequence, value }: LevelEntry): Buffer {
   return Buffer.concat([key, tag])
 }
 
-/** Decodes a record of a log, whose checksum must have been verified. */
+/**
+ * Decodes a log record (a write batch) into its entries. The caller must have verified the record's
+ * checksum.
+ */
 export function decodeBatch(batch: Buffer): LevelEntry[] {
   const entries: LevelEntry[] = []
   let sequence = batch.readUIntLE(0, SEQUENCE_BYTES)
@@ -55,7 +71,7 @@ export function decodeBatch(batch: Buffer): LevelEntry[] {
   return entries
 }
 
-/** Returns the record of a log that writes this entry. */
+/** Encodes an entry as a log record: a write batch that contains only this entry. */
 export function encodeBatch({ key, sequence, value }: LevelEntry): Buffer {
   const head = Buffer.alloc(BATCH_HEAD_BYTES)
   head.writeUIntLE(sequence, 0, SEQUENCE_BYTES)

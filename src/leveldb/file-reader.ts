@@ -1,26 +1,34 @@
 /**
- * Reads the files of a database, and tells a bad sector from a disk that has failed as a whole.
+ * Reads the files of a database, and distinguishes a bad sector from a failure of the whole disk.
  *
- * An I/O error may pass: a disk that is spinning up or has a loose cable fails all requests for a while. So after such an
- * error we write a small file to the same folder, and read again. A sector counts as bad only if that write succeeds and
- * the sector still can't be read. Its bytes are then replaced with filler, which fails every checksum. Callers therefore
- * need only one code path for unreadable and for corrupt data.
+ * An I/O error can be transient: a disk that is spinning up or has a loose cable fails all requests
+ * for a while. So after an I/O error we write a small file to the same folder and retry the read. A
+ * sector counts as bad only if that write succeeds and the sector is still unreadable. Its bytes
+ * are then replaced with filler, which fails every checksum, so callers need only one code path for
+ * unreadable and corrupt data.
  */
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { copyFile, type FileHandle, open, rm, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 
 const SECTOR_BYTES = 4096
-/** Not zero, because zeros at the end of a log look like an interrupted write. */
+/**
+ * Byte value that replaces unreadable sectors. It is not zero, because zeros at the end of a log
+ * look like an interrupted write.
+ */
 const FILLER = 0xff
 const PROBE_FILE = 'PROBE'
 
-/** Returns the content of a file. Throws the errors of the file system, and EIO only if the whole disk fails. */
+/**
+ * Reads a whole file, replacing bad sectors with filler. Throws file system errors, but throws EIO
+ * only if the whole disk is failing.
+ */
 export type ReadFile = (path: string) => Promise<Buffer>
 
 /**
- * Creates a reader that reuses one buffer, so the bytes of a file are valid only until the next one is read. With a buffer
- * for each file, a large database would fill the memory faster than it is collected.
+ * Creates a file reader that reuses one buffer, so each result is valid only until the next read.
+ * With a new buffer per file, a large database would fill memory faster than the garbage collector
+ * frees it.
  */
 export function fileReader(): ReadFile {
   let buffer = Buffer.alloc(0)
@@ -28,7 +36,7 @@ export function fileReader(): ReadFile {
     const file = await open(path)
     try {
       const { size } = await file.stat()
-      // With some to spare, because most tables are about as large as the first.
+      // Allocate some headroom, because most tables are about as large as the first one.
       if (size > buffer.length) buffer = Buffer.allocUnsafe(Math.ceil(size * 1.25))
       const bytes = buffer.subarray(0, size)
       return await readInto(bytes, file, 0).catch(async (error) => {
@@ -41,12 +49,15 @@ export function fileReader(): ReadFile {
   }
 }
 
-/** Reads a file into a buffer of its own. See {@link ReadFile}. */
+/** Reads a whole file into a newly allocated buffer. See {@link ReadFile}. */
 export function readWholeFile(path: string): Promise<Buffer> {
   return fileReader()(path)
 }
 
-/** Like {@link readWholeFile}, but blocks the event loop, and returns no bytes at all if a sector is bad. */
+/**
+ * Reads a whole file synchronously. Unlike {@link readWholeFile}, it returns an empty buffer if any
+ * sector is bad.
+ */
 export function readWholeFileSync(path: string): Buffer {
   for (let isRetry = false; ; isRetry = true) {
     try {
@@ -58,7 +69,10 @@ export function readWholeFileSync(path: string): Buffer {
   }
 }
 
-/** Copies a file without writing to its disk. Sectors that can't be read become filler in the copy. */
+/**
+ * Copies a file without writing to the source disk. Unreadable sectors are replaced with filler in
+ * the copy.
+ */
 export async function copyReadable(from: string, to: string): Promise<void> {
   try {
     await copyFile(from, to)
@@ -73,7 +87,11 @@ export async function copyReadable(from: string, to: string): Promise<void> {
   }
 }
 
-/** @returns the part of `bytes` that was filled, which is shorter if the file ends early */
+/**
+ * Fills `bytes` with the file's data, starting at `position`.
+ *
+ * @returns the filled part of `bytes`, which is shorter if the file ends early
+ */
 async function readInto(bytes: Buffer, file: FileHandle, position: number): Promise<Buffer> {
   let length = 0
   while (length < bytes.length) {
@@ -120,7 +138,10 @@ function isIoError(error: unknown): boolean {
   return (error as NodeJS.ErrnoException).code === 'EIO'
 }
 
-/** A disk that reports this has answered. */
+/**
+ * Checks whether an error means that the disk is full. A disk that reports this is still
+ * responding.
+ */
 function isFull(error: unknown): boolean {
   return ['ENOSPC', 'EDQUOT'].includes((error as NodeJS.ErrnoException).code ?? '')
 }

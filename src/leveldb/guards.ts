@@ -1,15 +1,18 @@
 /**
- * Lets the owner of a folder forbid opening and repairing the databases in it. Both delete files that seem to be unused,
- * which destroys a database if some of its files are only out of reach for a while.
+ * Lets the owner of a folder prevent the databases in it from being opened or repaired. Both
+ * operations delete files that appear to be unused, which destroys a database if some of its files
+ * are only temporarily unavailable.
  */
 import { isWithin } from '../base/index.js'
 
 const guards = new Set<{ folder: string; check(): Promise<void> }>()
 
 /**
- * Runs a check before any database below a folder is opened, reopened or repaired by this process.
+ * Registers a check that runs before this process opens, reopens or repairs any database under
+ * `folder`.
  *
- * @param check refuses by throwing. Its code must not be DATA_LOSS, which would start a repair
+ * @param check throws to block the operation. The error code must not be DATA_LOSS, which would
+ *   trigger a repair
  * @returns a function that removes the guard
  */
 export function guardDatabases(folder: string, check: () => Promise<void>): () => void {
@@ -18,7 +21,11 @@ export function guardDatabases(folder: string, check: () => Promise<void>): () =
   return () => void guards.delete(guard)
 }
 
-/** @throws the error of a guard that refuses the database */
+/**
+ * Runs every guard that is registered for a folder containing `path`.
+ *
+ * @throws the error of the first guard that rejects the database
+ */
 export async function passGuards(path: string): Promise<void> {
   for (const { folder, check } of guards) if (isWithin(path, folder)) await check()
 }

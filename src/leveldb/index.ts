@@ -1,9 +1,11 @@
 /**
  * Opens LevelDB databases, and handles full disks and corrupt files.
  *
- * Goals: errors that say what is wrong (disk full, corrupt, in use); corruption is found before LevelDB
- * hides it or crashes on it; what is intact can be read without LevelDB; a database works again by itself once a full disk has free space.
- * Non-goals: what is stored in a database. Each module decides that itself.
+ * Goals: errors say what is wrong (disk full, corrupt, in use); corruption is detected before
+ * LevelDB hides it or crashes on it; intact data can be read without LevelDB; a database recovers
+ * automatically once a full disk has free space again.
+ *
+ * Non-goals: defining what a database stores. Each module decides that for itself.
  *
  * @example
  * const db = await openLevel(() => reopeningLevel(path, encodings), path)

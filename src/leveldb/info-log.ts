@@ -1,9 +1,10 @@
 /**
- * Bounds `LOG`, the text file in which LevelDB describes its compactions. LevelDB never reads it, and begins a new one
- * only when it opens the database.
+ * Limits the size of `LOG`, the text file in which LevelDB logs its compactions. LevelDB never
+ * reads this file, and rotates it only when it opens the database.
  *
- * LevelDB doesn't open the file for appending. So after a truncation it writes on at its former position, behind a hole.
- * The hole takes no space, except on Windows, exFAT and HFS+.
+ * LevelDB doesn't open the file in append mode, so after a truncation it continues to write at its
+ * previous offset and leaves a hole. The hole takes no disk space, except on Windows, exFAT and
+ * HFS+.
  */
 import { stat, truncate } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -12,22 +13,23 @@ import { HOUR_MS, SerialQueue } from '../base/index.js'
 export const INFO_LOG_BYTES_MAX = 4 * 1024 * 1024
 
 /**
- * Looks at the `LOG` of an open database each hour, and empties it when it has grown by 4 MiB.
+ * Checks the `LOG` file of an open database every hour, and truncates it once it has grown by 4
+ * MiB.
  *
- * @returns a function that ends this
+ * @returns a function that stops the checks
  */
 export function boundInfoLog(folder: string): () => void {
   const path = join(folder, 'LOG')
   let holeBytes = 0
   const look = async () => {
     const { size } = await stat(path)
-    // The files were opened again.
+    // The file has shrunk, so the database was reopened and started a new `LOG`.
     if (size > 0 && size < holeBytes) holeBytes = 0
     if (size - holeBytes < INFO_LOG_BYTES_MAX) return
     await truncate(path)
     holeBytes = size
   }
-  // One at a time, because each call to a disk that hangs blocks a thread.
+  // Run one check at a time, because each call to a hung disk blocks a thread.
   const looks = new SerialQueue()
   const timer = setInterval(() => looks.run(look).catch(() => {}), HOUR_MS).unref()
   return () => clearInterval(timer)

@@ -1,4 +1,4 @@
-/** Opens a database without changing its files. */
+/** Creates a cheap copy of a database, which can be opened without modifying the original files. */
 import { access, mkdir, readdir, symlink } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { copyReadable } from './file-reader.js'
@@ -7,10 +7,11 @@ import { TABLE_NAME } from './manifest.js'
 const NO_SYMLINKS = ['EPERM', 'ENOENT', 'ENOSYS', 'ENOTSUP']
 
 /**
- * Makes a copy that can be opened and changed while the original stays as it is. LevelDB never changes a table,
- * so the copy has links to the tables. The other files are small, and are copied.
+ * Creates a copy of a database that can be opened and modified without affecting the original.
+ * Tables are symlinked where possible, because LevelDB never modifies them. The other files are
+ * small and are copied.
  *
- * @param from a database that no process has open
+ * @param from the path of a database that no process has open
  */
 export async function linkedCopy(from: string, to: string): Promise<void> {
   await mkdir(to, { recursive: true })
@@ -24,7 +25,10 @@ export async function linkedCopy(from: string, to: string): Promise<void> {
   }
 }
 
-/** Windows requires a privilege for symlinks, Wine 8 only pretends to make them, and exFAT has none. */
+/**
+ * Creates a symlink, and returns false if symlinks don't work here: Windows requires a privilege
+ * for them, Wine 8 only pretends to create them, and exFAT doesn't support them.
+ */
 async function tryToLink(source: string, link: string): Promise<boolean> {
   try {
     await symlink(source, link)

@@ -1,38 +1,46 @@
 /**
- * Reads and writes LevelDB's log files, which include MANIFEST, without LevelDB. A file consists of blocks of 32 KiB. They
- * contain fragments: u32 masked CRC-32C of type and data, u16 length, u8 type, data, all little-endian. A record is one
- * fragment, or several if it crosses the end of a block. Fewer than 7 bytes at the end of a block stay unused.
- * (google/leveldb, doc/log_format.md)
+ * Reads and writes LevelDB's log format, which MANIFEST also uses, without going through LevelDB.
+ *
+ * A file consists of 32 KiB blocks, which contain fragments. A fragment is a u32 masked CRC-32C of
+ * its type and data, a u16 length, a u8 type and the data, all little-endian. A record is one
+ * fragment, or several if it crosses a block boundary. If fewer than 7 bytes remain in a block,
+ * they are left unused. (google/leveldb, doc/log_format.md)
  */
 import { crc32c } from '../base/index.js'
 
 const BLOCK_BYTES = 32 * 1024
 const HEADER_BYTES = 7
-/** The types of fragments: a complete record, or its first, a middle or its last part. */
+/** Fragment types: a complete record, or the first, middle or last part of a record. */
 const [FULL, FIRST, MIDDLE, LAST] = [1, 2, 3, 4]
-/** The data that we write never ends with this many zeros. */
+/**
+ * Minimum number of trailing zero bytes that indicates a torn write. The data that we write never
+ * ends with this many zeros.
+ */
 const ZEROS_MIN = 4
 
-/** Consecutive intact fragments of one record. */
+/** A log record, or a surviving part of one: a run of consecutive intact fragments. */
 export interface LogRecord {
-  /** The position of the first fragment in the file. */
+  /** File offset of the first fragment. */
   at: number
-  /** Views of the file. */
+  /** The data of each fragment, as views into the file's buffer. */
   fragments: Buffer[]
   /** False if the beginning or the end of the record is corrupt or missing. */
   isComplete: boolean
 }
 
 export interface LevelLogFile {
-  /** The position of the first corrupt fragment. One that a crash has interrupted doesn't count. */
+  /**
+   * File offset of the first corrupt fragment, if any. A fragment that was torn by a crash doesn't
+   * count as corrupt.
+   */
   corruptAt: number | undefined
-  /** Everything that has a valid checksum, before and after the corruption. */
+  /** All records and partial records with valid checksums, both before and after the corruption. */
   records: LogRecord[]
-  /** The position after the last intact fragment. */
+  /** File offset just past the last intact fragment. */
   end: number
 }
 
-/** Verifies a log file and splits it into records. Never throws, whatever the bytes are. */
+/** Verifies a log file and splits it into records. Never throws, whatever the input. */
 export function readLevelLog(file: Buffer): LevelLogFile {
   const log: LevelLogFile = { corruptAt: undefined, records: [], end: 0 }
   let open: { record: LogRecord; hasFirst: boolean } | undefined
@@ -65,14 +73,18 @@ export function readLevelLog(file: Buffer): LevelLogFile {
   return log
 }
 
-/** The complete records of a log, as copies. @param before leaves out those that begin at this position or later */
+/**
+ * Returns copies of the complete records in a log.
+ *
+ * @param before excludes records that start at or after this file offset
+ */
 export function completeRecords({ records }: LevelLogFile, before = Infinity): Buffer[] {
   return records
     .filter(({ at, isComplete }) => isComplete && at < before)
     .map(({ fragments }) => Buffer.concat(fragments))
 }
 
-/** Returns the content of a log file with these records. */
+/** Encodes records as a log file and returns its bytes. */
 export function encodeLevelLog(records: Iterable<Uint8Array>): Buffer {
   const parts: Uint8Array[] = []
   let free = BLOCK_BYTES
@@ -101,8 +113,8 @@ function headerOf(type: number, data: Uint8Array): Buffer {
 }
 
 /**
- * Whether a crash can explain a broken record. A crash leaves the beginning of a record, followed
- * by nothing or by zeros.
+ * Checks whether an invalid fragment is a torn write rather than corruption. A crash leaves the
+ * beginning of a record, followed by the end of the file or by zeros.
  */
 function isTorn(file: Buffer, start: number, at: number): boolean {
   const block = file.subarray(start, start + BLOCK_BYTES)
@@ -110,7 +122,7 @@ function isTorn(file: Buffer, start: number, at: number): boolean {
   const end = at + HEADER_BYTES + lengthAt(block, at)
   const isLast = start + BLOCK_BYTES >= file.length
   if (isLast) {
-    // Only the length is wrong. A crash can't cause that.
+    // If only the length field is wrong, the cause can't be a crash.
     if (isWhole(block, at, block.length - at - HEADER_BYTES)) return false
     if (nextFragment(block, at) !== undefined) return false
     if (end > block.length) return true
@@ -143,7 +155,10 @@ function isWhole(block: Buffer, at: number, length: number): boolean {
   return block.readUInt32LE(at) === masked(crc)
 }
 
-/** LevelDB stores CRCs in this form, because a CRC of data that contains CRCs is weak. */
+/**
+ * Masks a CRC the way LevelDB does before storing it, because a CRC over data that contains CRCs is
+ * weak.
+ */
 export function masked(crc: number): number {
   return (((crc >>> 15) | (crc << 17)) + 0xa282ead8) >>> 0
 }

@@ -1,6 +1,7 @@
 /**
- * Reads and writes MANIFEST, the log of edits that says which tables and logs belong to a database. The file CURRENT has
- * its name. (google/leveldb, db/version_edit.cc)
+ * Reads and writes MANIFEST, the log of version edits that records which tables and logs belong to
+ * a database. The file CURRENT contains the name of the active MANIFEST. (google/leveldb,
+ * db/version_edit.cc)
  */
 import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -10,7 +11,7 @@ import { readWholeFile } from './file-reader.js'
 import { completeRecords, encodeLevelLog, readLevelLog } from './log-format.js'
 import { encodeFields, VarintReader } from './varint.js'
 
-/** The field numbers of an edit. */
+/** Field tags of a version edit. */
 const COMPARATOR = 1
 const LOG_NUMBER = 2
 const NEXT_FILE = 3
@@ -23,15 +24,18 @@ const PREVIOUS_LOG_NUMBER = 9
 export const TABLE_NAME = /^\d+\.(ldb|sst)$/
 export const LOG_NAME = /^\d+\.log$/
 
-/** What MANIFEST says about a table. A table never changes, so this stays true even if later edits are lost. */
+/**
+ * A table's metadata as recorded in MANIFEST. Tables are immutable, so it remains valid even if
+ * later edits are lost.
+ */
 export interface ListedTable {
   number: number
   level: number
   bytes: number
-  /** Its first and its last key. */
+  /** The first and last user key in the table. */
   first: Buffer
   last: Buffer
-  /** The same as internal keys. */
+  /** The first and last key in the table, as internal keys. */
   smallest: Buffer
   largest: Buffer
 }
@@ -40,37 +44,50 @@ export interface LiveTable extends ListedTable {
   name: string
 }
 
-/** The result of all edits. */
+/** The state of a database that results from applying all version edits in MANIFEST. */
 export interface Version {
-  /** The tables in use, by their numbers. */
+  /** The tables in use, keyed by file number. */
   tables: Map<number, ListedTable>
-  /** The number of the first log whose content is not in the tables yet. */
+  /** File number of the oldest log whose entries have not been flushed to tables yet. */
   log: number
-  /** No file has this number or a higher one. 0 if no edit says so. */
+  /**
+   * The next file number to allocate; all existing files have lower numbers. It is 0 if no edit has
+   * set it.
+   */
   nextFile: number
   lastSequence: number
 }
 
 export interface LevelManifest extends Version {
-  /** Empty if CURRENT can't be read. */
+  /** File name of the MANIFEST, or an empty string if CURRENT can't be read. */
   name: string
-  /** The size of its file. */
+  /** Size of the MANIFEST file, in bytes. */
   bytes: number
-  /** Set if CURRENT or MANIFEST is missing or corrupt. The other fields then reflect only the edits before the fault. */
+  /**
+   * Describes the problem if CURRENT or MANIFEST is missing or corrupt. The other fields then
+   * reflect only the edits before the fault.
+   */
   fault: string | undefined
 }
 
-/** The name of a table or a log, as LevelDB writes it. */
+/** Returns the file name that LevelDB uses for the table or log with this number. */
 export function fileNameOf(number: number, ending: 'ldb' | 'log'): string {
   return `${String(number).padStart(6, '0')}.${ending}`
 }
 
-/** The number in the name of a table, a log or a MANIFEST. NaN for other names. */
+/**
+ * Parses the file number from the name of a table, log or MANIFEST. Returns NaN for other names.
+ */
 export function numberOf(name: string): number {
   return Number.parseInt(name.replace('MANIFEST-', ''), 10)
 }
 
-/** Reads the MANIFEST of a database, which may be open. @throws the errors of the file system, except ENOENT */
+/**
+ * Reads and parses the MANIFEST of a database, which may be open. Missing or corrupt files are
+ * reported in `fault`.
+ *
+ * @throws file system errors other than ENOENT
+ */
 export async function readManifest(path: string): Promise<LevelManifest> {
   const version: Version = { tables: new Map(), log: 0, nextFile: 0, lastSequence: 0 }
   const without = (fault: string, name = '') => ({ ...version, name, bytes: 0, fault })
@@ -91,7 +108,7 @@ export async function readManifest(path: string): Promise<LevelManifest> {
   return { ...version, name, bytes: file.length, fault }
 }
 
-/** Undefined if the file doesn't exist. */
+/** Reads a file, or returns undefined if it doesn't exist. */
 export function readIfThere(path: string, read = readWholeFile): Promise<Buffer | undefined> {
   return read(path).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'ENOENT') throw error
@@ -100,9 +117,10 @@ export function readIfThere(path: string, read = readWholeFile): Promise<Buffer 
 }
 
 /**
- * Lists the tables that MANIFEST names, by their numbers.
+ * Returns the tables that MANIFEST lists, keyed by file number.
  *
- * @throws DATA_LOSS if CURRENT or MANIFEST is missing or corrupt, and other errors of the file system
+ * @throws DATA_LOSS if CURRENT or MANIFEST is missing or corrupt. Other file system errors are
+ *   passed through
  */
 export async function listTables(path: string): Promise<Map<number, ListedTable>> {
   const { tables, fault } = await readManifest(path)
@@ -111,8 +129,8 @@ export async function listTables(path: string): Promise<Map<number, ListedTable>
 }
 
 /**
- * The tables that a database uses and that exist, the newest first. It may be open, because LevelDB lists only complete
- * tables in MANIFEST.
+ * Returns the tables that MANIFEST lists and that exist on disk, newest first. The database may be
+ * open, because LevelDB lists a table in MANIFEST only once it is complete.
  */
 export async function liveTables(path: string): Promise<LiveTable[]> {
   const { tables } = await readManifest(path)
@@ -131,7 +149,8 @@ function applyEdit(edit: Buffer, version: Version): void {
       reader.sized()
       continue
     }
-    // All other fields begin with a number. For those about files, it is the level.
+    // All other fields start with a number. In fields that describe files, that number is the
+    // level.
     const value = reader.number()
     if (field === LOG_NUMBER) version.log = value
     else if (field === NEXT_FILE) version.nextFile = value
@@ -148,7 +167,7 @@ function applyEdit(edit: Buffer, version: Version): void {
   }
 }
 
-/** Returns the content of a MANIFEST that describes this version in one edit. */
+/** Encodes a version as a MANIFEST file with a single edit. */
 export function encodeManifest({ tables, log, nextFile, lastSequence }: Version): Buffer {
   const edit = [
     encodeFields(COMPARATOR, Buffer.from('leveldb.BytewiseComparator')),

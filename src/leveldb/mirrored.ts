@@ -1,8 +1,10 @@
 /**
- * A database that writes the rows of some sublevels twice, and compares both at each lookup.
+ * A database that stores the rows of selected sublevels twice, and compares the two copies on every
+ * lookup.
  *
- * classic-level lets LevelDB check no checksums. So a damaged table can hide or change a row without an error, and a
- * compaction makes a table of it that looks whole. See docs/decisions/0131-damaged-rows.md.
+ * classic-level doesn't enable LevelDB's checksum verification. A corrupt table can therefore hide
+ * or alter a row without an error, and compaction rewrites it into a table that looks intact. See
+ * docs/decisions/0131-damaged-rows.md.
  */
 import type { AbstractBatchOperation } from 'abstract-level'
 import { batches } from '../base/index.js'
@@ -17,11 +19,17 @@ import {
   type ReopeningLevel,
 } from './reopening.js'
 
-/** The copy of the sublevel `name` is the sublevel `[MIRROR, name]`. It sorts last, so it is mostly in other blocks. */
+/**
+ * Name of the sublevel that holds the copies: the sublevel `name` is mirrored to `[MIRROR, name]`.
+ * It sorts last, so a row and its copy are usually in different blocks.
+ */
 export const MIRROR = '~mirror'
 const PREFIX = `!${MIRROR}!`
 const PREFIX_BYTES = Buffer.from(PREFIX)
-/** A table that has both a row and its copy spans these keys. One damaged block or filter of it can hide both. */
+/**
+ * A key range that is spanned by every table that contains both a row and its copy. In such a
+ * table, a single corrupt block or filter can hide both.
+ */
 export const BOTH_COPIES = { gte: PREFIX_BYTES, lt: Buffer.from(`${PREFIX}\0`) }
 const WRITTEN_TOGETHER = 10_000
 
@@ -31,13 +39,21 @@ export interface MirrorInit {
   sublevels: readonly string[]
   /** Called when a row differs from its copy. The lookup then throws the returned error. */
   onMismatch(sublevel: string): Error
-  /** Awaited after each write to a mirrored sublevel, before the write resolves. Undefined if nothing has to be done. */
+  /**
+   * Called after each write to a mirrored sublevel. If it returns a promise, the write waits for it
+   * before resolving.
+   */
   onWritten?(sublevels: ReadonlySet<string>): Promise<void> | undefined
-  /** See `reopeningLevel`. */
+  /**
+   * Frees disk space before the database is reopened after a failed write. See `reopeningLevel`.
+   */
   makeRoom?: MakeRoom | undefined
 }
 
-/** Creates a database that is not open yet, like `reopeningLevel`. Its lookups compare, its iterators don't. */
+/**
+ * Creates an unopened database that mirrors the given sublevels and otherwise behaves like
+ * `reopeningLevel`. Lookups compare each row with its copy; iterators don't.
+ */
 export function mirroredLevel<K, V>(
   path: string,
   options: ReopeningInit,
@@ -58,7 +74,9 @@ class Mirrored extends Reopening<Format, Format> {
     })
   }
 
-  /** The name of the key's sublevel, if that is mirrored. */
+  /**
+   * Returns the name of the key's sublevel if that sublevel is mirrored, and undefined otherwise.
+   */
   #sublevelOf(key: Format): string | undefined {
     const isText = typeof key === 'string'
     for (const { name, text, bytes } of this.#mirrored) {
@@ -75,7 +93,7 @@ class Mirrored extends Reopening<Format, Format> {
   override async _getMany(keys: Format[], options: Encodings): Promise<(Format | undefined)[]> {
     const twice = [...keys.keys()].filter((i) => this.#sublevelOf(keys[i]!) !== undefined)
     if (twice.length === 0) return super._getMany(keys, options)
-    // One call reads one state.
+    // Read the rows and their copies in one call, so that they come from the same snapshot.
     const values = await super._getMany([...keys, ...twice.map((i) => copyKey(keys[i]!))], options)
     const copies = values.splice(keys.length)
     const wrong = twice.find((at, i) => !isSame(values[at], copies[i]))
@@ -103,7 +121,9 @@ class Mirrored extends Reopening<Format, Format> {
     if (written.size > 0) await this.#init.onWritten?.(written)
   }
 
-  /** Each row goes in the same write as its copy. */
+  /**
+   * Clears a key range. In a mirrored sublevel, each row is deleted in the same batch as its copy.
+   */
   override async _clear(options: Range): Promise<void> {
     const { keyEncoding } = options
     if (this.#sublevelOf(options.gte ?? options.gt ?? '') === undefined)

@@ -1,4 +1,4 @@
-/** Reads single values from LevelDB's table files, without LevelDB. */
+/** Reads individual values directly from LevelDB's table files, bypassing LevelDB. */
 import { close, open, readSync, readv } from 'node:fs'
 import { promisify } from 'node:util'
 import { LRUCache } from 'lru-cache'
@@ -14,30 +14,46 @@ import {
   verifiedBlock,
 } from './table.js'
 
-/** LevelDB ends a block at this size. So a value of this size is the last one in its block. */
+/**
+ * Size, in bytes, at which LevelDB closes a block. A value of at least this size is therefore the
+ * last one in its block.
+ */
 const BLOCK_BYTES = 4096
 /**
- * A block with up to 16 entries ends with a position and a count, 4 bytes each, after the last value. Blocks with more
- * entries are rare beside large values, and get a wrong result here.
+ * Number of bytes that follow the last value in a block with up to 16 entries: one restart offset
+ * and the restart count, 4 bytes each. Blocks with more entries rarely contain large values; for
+ * those blocks, the computed value offset is wrong.
  */
 const BLOCK_END_BYTES = 8
-/** Three lengths and a tag. */
+/** Maximum overhead, in bytes, of a block entry: three varint lengths and the key's tag. */
 const ENTRY_OVERHEAD_BYTES = 3 * 5 + 8
-/** The end of a table that is read first. With large values, it contains the whole index. */
+/**
+ * Number of bytes read from the end of a table when it is opened. If the table's values are large,
+ * this covers the whole index.
+ */
 const TAIL_BYTES = 8192
 const OPEN_TABLES_MAX = 64
-/** Values that follow each other share one system call, up to this size, because each call wakes a thread. */
+/**
+ * Maximum total size, in bytes, of adjacent values that are read with one system call. Reads are
+ * coalesced because each call wakes a thread.
+ */
 const JOINED_BYTES_MAX = 1024 * 1024
-/** Reads of values up to this size may share a call. It is also the largest gap between two of them that is read in vain. */
+/**
+ * Maximum size, in bytes, of a small value, whose read may be coalesced with others. It is also the
+ * largest gap between two small values that a coalesced read may include.
+ */
 const SMALL_VALUE_BYTES_MAX = 32 * 1024
-/** A shared call takes no further value at this size. */
+/** Size, in bytes, at which a coalesced read of small values stops accepting more values. */
 const SPAN_BYTES_MAX = 512 * 1024
 
-// With callbacks, because file handles take twice as much processor time.
+// Use the callback API, because `FileHandle` takes twice as much CPU time.
 const openFile = promisify(open)
 const closeFile = promisify(close)
 
-/** Shared by all synchronous reads, because a buffer for each one doubles the work of the garbage collector. */
+/**
+ * Scratch buffer shared by all synchronous reads, because allocating one per read doubles the
+ * garbage collector's work.
+ */
 let syncBuffer = Buffer.alloc(0)
 
 export interface TableFile {
@@ -50,18 +66,24 @@ interface Read extends BlockHandle {
   reject(error: unknown): void
 }
 
-/** The value of a key, or the bytes of the corrupt block that should have it. */
+/**
+ * The result of a table lookup: the key's value, or the raw bytes of the corrupt block that should
+ * contain it.
+ */
 type TableValue = { value: Uint8Array } | { corruptBlock: Buffer }
 
-/** One table. Its methods throw the errors of the file system, and DATA_LOSS if the file has become too short. */
+/**
+ * An open table file. Its methods throw file system errors, and DATA_LOSS if the file has been
+ * truncated.
+ */
 class Table {
   readonly #path: string
   readonly #file: number
   #sizeBytes: number
   #index: Buffer = Buffer.alloc(0)
-  /** The reads that were requested since the last tick. */
+  /** Coalescible reads that were requested in the current tick and have not been issued yet. */
   readonly #waiting: Read[] = []
-  /** The reads of small values that begin in this tick. */
+  /** Reads of small values that were requested in the current tick and have not been issued yet. */
   readonly #heads: Read[] = []
 
   private constructor(file: number, { path, sizeBytes }: TableFile) {
@@ -87,7 +109,10 @@ class Table {
     }
   }
 
-  /** Undefined if the footer or the index is corrupt. */
+  /**
+   * Reads and verifies the table's index block. Returns undefined if the footer or the index is
+   * corrupt.
+   */
   async #readIndex(): Promise<Buffer | undefined> {
     const offset = Math.max(0, this.#sizeBytes - TAIL_BYTES)
     const tail = await this.#read({ offset, size: this.#sizeBytes - offset })
@@ -98,13 +123,16 @@ class Table {
     return verifiedBlock(at >= 0 ? tail.subarray(at, at + index.size) : await this.#read(index))
   }
 
-  /** Reads and verifies the block that may have a key. Undefined if the table doesn't have it. */
+  /**
+   * Looks up a key by reading and verifying the block that may contain it. Returns undefined if the
+   * key is not in the table.
+   */
   async read(key: Uint8Array): Promise<TableValue | undefined> {
     const found = findBlock(this.#index, key)
     if (found === undefined) return undefined
     const { offset, size } = withTrailer(found)
     const stored = await this.#read({ offset, size }).catch(async () =>
-      // This reader skips bad sectors.
+      // Fall back to the reader that tolerates bad sectors.
       Buffer.from((await readWholeFile(this.#path)).subarray(offset, offset + size)),
     )
     const block = verifiedBlock(stored)
@@ -114,10 +142,13 @@ class Table {
   }
 
   /**
-   * Reads as much of a block as can contain a key with its value, and verifies nothing. A small value may share its block
-   * with a very large one, so this suits values that have checksums of their own. Small values that are requested
-   * together and lie close to each other share a system call, because each call wakes a thread. They then also share
-   * a buffer, so copy what you keep.
+   * Reads just enough of a block to cover a key and its value, without verifying the block's
+   * checksum. This avoids reading a very large value that shares the block with a small one, and
+   * suits values that have their own checksums.
+   *
+   * Small values that are requested in the same tick and are close together are read with one
+   * system call, because each call wakes a thread. They then share a buffer, so copy any bytes that
+   * you keep.
    */
   readHead(key: Uint8Array, valueBytes: number): Promise<Buffer> | undefined {
     const head = this.#headOf(key, valueBytes)
@@ -132,21 +163,27 @@ class Table {
     })
   }
 
-  /** Reads neighbouring or overlapping ranges with one call, and gives each reader a view of its part. */
+  /**
+   * Reads adjacent or overlapping ranges with one system call, and resolves each read with a view
+   * of its own range.
+   */
   #readSpan({ offset, size, reads }: Span): void {
     const resolve = (bytes: Buffer) => {
       for (const read of reads) {
         read.resolve(bytes.subarray(read.offset - offset, read.offset - offset + read.size))
       }
     }
-    // A bad sector must fail only the reads that need it.
+    // Retry the reads individually, so that a bad sector fails only those that touch it.
     const reject = () => {
       for (const read of reads) this.#readRun([read])
     }
     this.#readRun(reads.length === 1 ? reads : [{ offset, size, resolve, reject }])
   }
 
-  /** Like {@link readHead}, but blocks the event loop. The next call overwrites the result, so copy what you keep. */
+  /**
+   * Synchronous version of {@link readHead}. The next call overwrites the returned buffer, so copy
+   * any bytes that you keep.
+   */
   readHeadSync(key: Uint8Array, valueBytes: number): Buffer | undefined {
     const head = this.#headOf(key, valueBytes)
     if (head === undefined) return undefined
@@ -154,14 +191,20 @@ class Table {
     return syncBuffer.subarray(0, readSync(this.#file, syncBuffer, 0, head.size, head.offset))
   }
 
-  /** Each entry begins within the first {@link BLOCK_BYTES} of its block. */
+  /**
+   * Returns the leading range of a block that must contain the key's entry. This works because
+   * every entry starts within the first {@link BLOCK_BYTES} of its block.
+   */
   #headOf(key: Uint8Array, valueBytes: number): BlockHandle | undefined {
     const block = findBlock(this.#index, key)
     const bytesMax = BLOCK_BYTES + ENTRY_OVERHEAD_BYTES + key.length + valueBytes
     return block && { offset: block.offset, size: Math.min(block.size, bytesMax) }
   }
 
-  /** Verifies nothing, not even that the table has the key. Undefined for values below 4 KiB. After a failure, use {@link read}. */
+  /**
+   * Reads a byte range of a large value without verifying anything, not even that the key is in the
+   * table. Returns undefined for values smaller than 4 KiB. If it fails, fall back to {@link read}.
+   */
   readPart(
     key: Uint8Array,
     { valueBytes, offset, length }: { valueBytes: number; offset: number; length: number },
@@ -176,7 +219,12 @@ class Table {
     return closeFile(this.#file)
   }
 
-  /** @param options.mayJoin whether it may share a call with its neighbours, and so fail with them */
+  /**
+   * Reads a byte range of the table file.
+   *
+   * @param options.mayJoin whether the read may be coalesced with adjacent reads, in which case
+   *   they fail together
+   */
   #read({ offset, size }: BlockHandle, { mayJoin = false } = {}): Promise<Buffer> {
     return new Promise((resolve, reject) => {
       if (offset < 0 || offset + size > this.#sizeBytes)
@@ -190,7 +238,10 @@ class Table {
     })
   }
 
-  /** Each read gets a buffer of its own. If the call fails, all of them fail. */
+  /**
+   * Reads a run of nearly adjacent ranges with one `readv` call, each into its own buffer. If the
+   * call fails, all of the reads fail.
+   */
   #readRun(run: readonly Read[]): void {
     const fail = (error: unknown) => {
       for (const { reject } of run) reject(error)
@@ -203,7 +254,7 @@ class Table {
         buffers.push(Buffer.allocUnsafe(offset - end), Buffer.allocUnsafeSlow(size))
         end = offset + size
       }
-      // On some systems, an empty buffer ends the call.
+      // On some systems, `readv` stops at the first empty buffer.
       const filled = buffers.filter(({ length }) => length > 0)
       readv(this.#file, filled, start, (error, bytesRead) => {
         if (error) fail(error)
@@ -220,12 +271,12 @@ function withTrailer({ offset, size }: BlockHandle): BlockHandle {
   return { offset, size: size + TRAILER_BYTES }
 }
 
-/** A range of a table that covers several reads. */
+/** A byte range of a table that covers several coalesced reads. */
 interface Span extends BlockHandle {
   reads: Read[]
 }
 
-/** Groups reads that overlap or are close to each other. */
+/** Groups reads that overlap or are close together into spans. */
 function spansOf(reads: Read[]): Span[] {
   const spans: Span[] = []
   for (const read of reads.sort((a, b) => a.offset - b.offset)) {
@@ -242,7 +293,7 @@ function spansOf(reads: Read[]): Span[] {
   return spans
 }
 
-/** Groups the reads between which there is less than a block. */
+/** Groups reads into runs in which consecutive reads are less than one block apart. */
 function runsOf(reads: Read[]): Read[][] {
   const runs: Read[][] = []
   let [end, bytes] = [Number.NEGATIVE_INFINITY, 0]
@@ -261,13 +312,16 @@ function runsOf(reads: Read[]): Read[][] {
 
 interface Shared {
   table: Promise<Table>
-  /** Set once `table` has resolved. */
+  /** The open table, available once `table` has resolved. */
   opened?: Table
-  /** The readers, and the cache. The last one closes the file. */
+  /**
+   * Reference count: one per active reader, plus one for the cache. The file is closed when it
+   * drops to zero.
+   */
   users: number
 }
 
-/** Keeps the 64 tables open that were read last. */
+/** An LRU cache that keeps the 64 most recently read tables open. */
 export class OpenTables {
   readonly #closing = new Set<Promise<void>>()
   readonly #tables = new LRUCache<string, Shared>({
@@ -275,7 +329,9 @@ export class OpenTables {
     dispose: (shared) => this.#leave(shared),
   })
 
-  /** Opens a table, and keeps it open at least until `work` has ended. */
+  /**
+   * Opens a table and passes it to `work`. The table stays open at least until `work` has finished.
+   */
   async use<T>(file: TableFile, work: (table: Table) => T | Promise<T>): Promise<T> {
     let shared = this.#tables.get(file.path)
     if (shared === undefined) {
@@ -287,7 +343,7 @@ export class OpenTables {
       shared.opened = await shared.table
       return await work(shared.opened)
     } catch (error) {
-      // The failure may pass, so the next reader opens it again.
+      // The failure may be transient, so evict the table and let the next reader reopen it.
       if (this.#tables.peek(file.path) === shared) this.#tables.delete(file.path)
       throw error
     } finally {
@@ -295,12 +351,15 @@ export class OpenTables {
     }
   }
 
-  /** Returns a table if it is open. Use it only until the next `await`. */
+  /** Returns a table if it is already open. The result is valid only until the next `await`. */
   ifOpen(path: string): Table | undefined {
     return this.#tables.get(path)?.opened
   }
 
-  /** Closes the tables. Those that are being read are closed afterwards. Later reads open them again. */
+  /**
+   * Closes all cached tables. A table that is being read is closed when the read finishes. Later
+   * reads reopen their tables.
+   */
   async close(): Promise<void> {
     this.#tables.clear()
     await Promise.all(this.#closing)

@@ -1,9 +1,9 @@
 /**
  * A LevelDB database that recovers from a full disk without a restart of the node.
  *
- * After a failed write, LevelDB may confirm later writes and lose them. So after the first failure
- * this database refuses writes, but still answers reads. It opens its files again once the disk has
- * space.
+ * After a failed write, LevelDB may acknowledge later writes and then lose them. So after the first
+ * failure, this database rejects writes but continues to serve reads. It reopens its files once the
+ * disk has free space again.
  */
 import {
   type AbstractBatchOperation,
@@ -20,11 +20,11 @@ import { listTables } from './manifest.js'
 import { writeBatch } from './write-batch.js'
 
 /**
- * Free space needed to open the files. LevelDB then writes the log of the interrupted run to a
- * table, which can be as large as two write buffers.
+ * Minimum free space, in bytes, needed to reopen the database. On open, LevelDB flushes the log of
+ * the interrupted run to a table, which can be as large as two write buffers.
  */
 const FREE_BYTES_MIN = 16 * 2 ** 20
-/** Time between two attempts to open the files again. */
+/** Minimum interval between attempts to reopen the database. */
 const RETRY_MS = 1_000
 
 export type Format = string | Uint8Array
@@ -34,7 +34,10 @@ export interface Encodings {
   valueEncoding: 'utf8' | 'view'
 }
 export interface ReopeningInit extends Encodings {
-  /** In bytes; at most 8 MiB. @default 4 MiB */
+  /**
+   * Size of LevelDB's write buffer, in bytes. Must not exceed 8 MiB.
+   * @default 4 MiB
+   */
   writeBufferSize?: number
 }
 export type Range = AbstractIteratorOptions<Format, Format> & Encodings
@@ -42,33 +45,38 @@ export type Range = AbstractIteratorOptions<Format, Format> & Encodings
 type FilesIterator = AbstractIterator<Files, Format, Format>
 
 /**
- * A database that refuses writes after a failed one, and opens its files again when the disk has space. Until then,
- * writes throw the error of `levelError`, for example RESOURCE_EXHAUSTED.
+ * A database that rejects writes after a write has failed, and reopens its files once the disk has
+ * free space. Until then, writes throw the error from `levelError`, for example RESOURCE_EXHAUSTED.
  */
 export type ReopeningLevel<K, V> = Level<K, V> & {
   /**
-   * The reason why writes fail at the moment. Calling this also starts a new attempt to recover.
+   * Returns the error that writes currently fail with, or undefined if the database is writable.
+   * Calling it also triggers a recovery attempt.
    */
   problem(): DpsError | undefined
 }
 
-/** Tries to have so many bytes free on the disk. */
+/** Tries to free up space until the disk has at least `neededBytes` available. */
 export type MakeRoom = (neededBytes: number) => Promise<unknown>
 
 /**
- * Creates a database that is not open yet, like `new Level(path)`.
+ * Creates an unopened {@link ReopeningLevel}, as a replacement for `new Level(path)`.
  *
- * @param makeRoom called before the files are opened again after a failure
+ * @param makeRoom called to free up space before the database is reopened after a failure
  */
 export function reopeningLevel<K, V>(
   path: string,
   options: ReopeningInit,
   makeRoom?: MakeRoom,
 ): ReopeningLevel<K, V> {
-  // It has the same methods and options as Level, but is another class.
+  // `Reopening` has the same methods and options as `Level`, but is a different class.
   return new Reopening<K, V>(path, options, makeRoom) as unknown as ReopeningLevel<K, V>
 }
 
+/**
+ * Implements {@link ReopeningLevel} by delegating to an underlying LevelDB instance, which it
+ * replaces after a failed write.
+ */
 export class Reopening<K, V> extends AbstractLevel<Format, K, V> {
   readonly #path: string
   readonly #makeRoom: MakeRoom | undefined
@@ -87,51 +95,70 @@ export class Reopening<K, V> extends AbstractLevel<Format, K, V> {
     this.#files = this.#newFiles()
   }
 
+  /** Returns the error that writes currently fail with, if any, and triggers a recovery attempt. */
   problem(): DpsError | undefined {
     this.#reopenSoon()
     return this.#failure
   }
 
+  /** Opens the underlying database. */
   async _open(): Promise<void> {
     await this.#files.open()
   }
 
+  /** Waits for any reopen in progress, then closes the underlying database. */
   async _close(): Promise<void> {
     await this.#reopening
     await this.#files.close()
   }
 
+  /** Reads one value, after waiting for any reopen in progress. */
   async _get(key: Format, options: Encodings): Promise<Format | undefined> {
     return (await this.#readable()).get(key, options)
   }
 
+  /** Reads several values, after waiting for any reopen in progress. */
   async _getMany(keys: Format[], options: Encodings): Promise<(Format | undefined)[]> {
     return (await this.#readable()).getMany(keys, options)
   }
 
+  /** Checks whether a key exists, using {@link _hasMany}. */
   async _has(key: Format, options: Encodings): Promise<boolean> {
     return (await this._hasMany([key], options))[0]!
   }
 
-  /** classic-level's own method walks over all deleted rows behind each key. See findings/classic-level-has-walks-tombstones.sh. */
+  /**
+   * Checks which keys exist by reading their values, because classic-level's own implementation
+   * scans all tombstones that follow each key. See findings/classic-level-has-walks-tombstones.sh.
+   */
   async _hasMany(keys: Format[], options: Encodings): Promise<boolean[]> {
     const values = await this._getMany(keys, { ...options, valueEncoding: 'view' })
     return values.map((value) => value !== undefined)
   }
 
+  /**
+   * Creates an iterator over the underlying database. The iterator fails if the database is
+   * reopened while it is in use.
+   */
   _iterator(options: Range): Iterator {
     const files: FilesIterator = this.#files.iterator(options)
     return new Iterator(this, options, files)
   }
 
+  /** Writes one row. Rejects if an earlier write failed and the database has not recovered yet. */
   _put(key: Format, value: Format, options: Encodings): Promise<void> {
     return this.#write((files) => files.put(key, value, options))
   }
 
+  /** Deletes one row. Rejects if an earlier write failed and the database has not recovered yet. */
   _del(key: Format, options: Encodings): Promise<void> {
     return this.#write((files) => files.del(key, options))
   }
 
+  /**
+   * Applies a batch atomically. Rejects if an earlier write failed and the database has not
+   * recovered yet.
+   */
   _batch(
     operations: AbstractBatchOperation<Files, Format, Format>[],
     options: object,
@@ -139,6 +166,9 @@ export class Reopening<K, V> extends AbstractLevel<Format, K, V> {
     return this.#write((files) => writeBatch(files, operations, options))
   }
 
+  /**
+   * Deletes a key range. Rejects if an earlier write failed and the database has not recovered yet.
+   */
   _clear(options: Range): Promise<void> {
     return this.#write((files) => files.clear(options))
   }
@@ -148,7 +178,11 @@ export class Reopening<K, V> extends AbstractLevel<Format, K, V> {
     return this.#files
   }
 
-  /** @throws RESOURCE_EXHAUSTED while the disk is full, UNAVAILABLE after another failure */
+  /**
+   * Runs a write, unless an earlier write failed and the database has not been reopened since.
+   *
+   * @throws RESOURCE_EXHAUSTED while the disk is full, and UNAVAILABLE after other failures
+   */
   async #write(work: (files: Files) => Promise<void>): Promise<void> {
     this.#reopenSoon()
     await this.#reopening
@@ -177,7 +211,8 @@ export class Reopening<K, V> extends AbstractLevel<Format, K, V> {
       await this.#makeRoom?.(1.5 * FREE_BYTES_MIN)
       const { freeBytes } = await fileSystemSpace(this.#path)
       if (freeBytes < FREE_BYTES_MIN) return
-      // Throws if MANIFEST is corrupt. The logs are not checked, because the failed write may have left a hole in one.
+      // Throws if MANIFEST is corrupt. The logs are not checked, because the failed write may have
+      // left a hole in one.
       await listTables(this.#path)
       await this.#files.close()
       this.#files = this.#newFiles()
@@ -189,7 +224,10 @@ export class Reopening<K, V> extends AbstractLevel<Format, K, V> {
   }
 }
 
-/** Passes everything on to an iterator over the files; fails if they are opened again meanwhile. */
+/**
+ * Delegates to an iterator of the underlying database. It fails if the database is reopened during
+ * the iteration.
+ */
 class Iterator extends AbstractIterator<unknown, Format, Format> {
   readonly #files: FilesIterator
 

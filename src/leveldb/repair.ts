@@ -1,12 +1,14 @@
 /**
- * Repairs a large database in place, without copying its intact tables. It only suits a database in which each key is written
- * once, because the salvaged entries move to another level.
+ * Repairs a large database in place, without copying its intact tables. This is only safe for a
+ * database in which each key is written once, because salvaged entries move to a different level.
  *
- * The readable entries of each corrupt file are written to a new log, which LevelDB replays when it opens the database. A new
- * MANIFEST lists all intact tables in the folder, whether the old one did or not. The corrupt files move to `lost/`. Each step
- * is durable before the next one, and an interrupted repair can be repeated.
+ * The readable entries of each corrupt file are written to a new log, which LevelDB replays when it
+ * opens the database. A new MANIFEST lists every intact table in the folder, whether or not the old
+ * one did. The corrupt files are moved to `lost/`. Each step is durable before the next one starts,
+ * and an interrupted repair can be run again.
  *
- * LevelDB's own `RepairDB` is not used: it parses tables without verifying them, which can end the process.
+ * We don't use LevelDB's own `RepairDB`, because it parses tables without verifying them, which can
+ * crash the process.
  */
 import { mkdir, readdir, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -27,33 +29,52 @@ import { type LevelFiles, LOST_FOLDER, lostFiles, scanLevel } from './scan.js'
 import { blocksOfTable, isWholeTable, type TableBlock } from './table.js'
 
 const LAST_LEVEL = 6
-/** Files that are missing now may return, for example with a disk of a pool. New files skip the numbers that they may have. */
+/**
+ * Number of file numbers that a repair skips, so that new files can't collide with missing files
+ * that reappear later, for example when a disk returns to its pool.
+ */
 const SKIPPED_FILE_NUMBERS = 1_000_000
-/** The same for the sequence numbers of their entries. */
+/**
+ * Number of sequence numbers that a repair skips, so that new entries can't collide with entries in
+ * missing files that reappear later.
+ */
 const SKIPPED_SEQUENCES = 2 ** 32
 
 type Row = [key: Buffer, value: Buffer]
 
 export interface RepairOptions {
-  /** The numbers of the listed tables that were found corrupt. The other listed ones are not read. */
+  /**
+   * File numbers of the tables in MANIFEST that are known to be corrupt. The other tables in
+   * MANIFEST are not read.
+   */
   corruptTables?: readonly number[]
-  /** Returns the rows that can be recognised in a corrupt block by checksums of their own. */
+  /** Recovers the rows in a corrupt table block that can be identified by their own checksums. */
   carveBlock(block: TableBlock): Promise<Row[]>
-  /** The same for a part of a batch, whose other parts were in a corrupt block of a log. */
+  /** Recovers rows from a partial write batch whose other parts were in a corrupt log block. */
   carveBatch(bytes: Buffer): Row[]
 }
 
-/** Where rows may have been lost or regained. Both ends are included, and an undefined one is open. */
+/**
+ * A key range in which a repair may have lost or recovered rows. Both bounds are inclusive, and
+ * undefined means unbounded.
+ */
 export interface ChangedRange {
   first: Buffer | undefined
   last: Buffer | undefined
-  /** True for the rows of a file that an earlier repair had to do without. */
+  /**
+   * True if the rows come from a file that was unavailable during an earlier repair and has
+   * reappeared.
+   */
   hasReturned?: boolean
 }
 
 /**
- * Whether a repaired database has a table that was missing during the repair. LevelDB would delete it, so repair it again.
- * A half-written table is newer than MANIFEST. One that a crash has left after its merge only causes a needless repair.
+ * Checks whether a repaired database contains a table that was missing during the repair and has
+ * since reappeared. If so, the database must be repaired again, because LevelDB would delete that
+ * table.
+ *
+ * Half-written tables don't match, because they are newer than MANIFEST. A table that a crash left
+ * behind after its compaction can match, but that only causes an unnecessary repair.
  */
 export function hasReturnedTables({ manifest, names }: LevelFiles): boolean {
   const hasReturned = (number: number) =>
@@ -64,7 +85,12 @@ export function hasReturnedTables({ manifest, names }: LevelFiles): boolean {
   )
 }
 
-/** Moves the files in `lost/` back, so that the next repair reads them again. @returns whether there were any */
+/**
+ * Moves the files in `lost/` back into the database folder, so that the next repair tries to read
+ * them again.
+ *
+ * @returns whether `lost/` contained any tables or logs
+ */
 export async function retryLostFiles(path: string): Promise<boolean> {
   const [lost, present] = [await lostFiles(path), await readdir(path)]
   const names = lost.filter((name) => TABLE_NAME.test(name) || LOG_NAME.test(name))
@@ -74,15 +100,17 @@ export async function retryLostFiles(path: string): Promise<boolean> {
   return names.length > 0
 }
 
-/** Deletes the corrupt files that repairs have kept. */
+/** Deletes the corrupt files that earlier repairs moved to `lost/`. */
 export async function deleteLostFiles(path: string): Promise<void> {
   for (const name of await lostFiles(path)) await rm(join(path, LOST_FOLDER, name))
 }
 
 /**
- * Repairs a closed database. Reads its logs, its corrupt tables, and the tables that MANIFEST doesn't describe.
+ * Repairs a closed database in place, and returns the key ranges that may have changed. It reads
+ * the logs, the corrupt tables, and any tables that MANIFEST doesn't list.
  *
- * @throws the errors of the file system. The database then still has all its files, some of them perhaps in `lost/`
+ * @throws file system errors. The database then still has all its files, though some may have been
+ *   moved to `lost/`
  */
 export async function repairLevel(path: string, options: RepairOptions): Promise<ChangedRange[]> {
   await passGuards(path)
@@ -114,7 +142,7 @@ class Repair {
   async run(): Promise<ChangedRange[]> {
     const { manifest, names, missing } = this.#files
     for (const name of names.filter((each) => TABLE_NAME.test(each))) await this.#addTable(name)
-    // The newest rows were in the logs, which may have lost their ends or be missing.
+    // The newest rows were in the logs, which may be truncated or missing.
     const newest = this.#tables.map(({ first }) => first).sort(Buffer.compare)
     this.#changed.push({ first: newest.at(-1), last: undefined })
     for (const name of missing) {
@@ -122,7 +150,7 @@ class Repair {
       if (table !== undefined) this.#changed.push({ first: table.first, last: table.last })
     }
     for (const name of names.filter((each) => LOG_NAME.test(each))) await this.#addLog(name)
-    // MANIFEST must name a log that exists.
+    // MANIFEST must refer to a log that exists, so write an empty one.
     await this.#writeLog([])
     const name = `MANIFEST-${this.#nextFile++}`
     const version = {
@@ -198,7 +226,11 @@ class Repair {
     for (const { sequence } of entries) this.#lastSequence = Math.max(this.#lastSequence, sequence)
   }
 
-  /** Carved rows have lost their sequence numbers. They get 0, so that any deletion of their keys stays valid. */
+  /**
+   * Writes the salvaged rows of a corrupt file to a new log, and marks the file to be moved to
+   * `lost/`. Carved rows have lost their sequence numbers and are assigned 0, so that any deletion
+   * of their keys still takes precedence.
+   */
   async #replace(name: string, entries: readonly LevelEntry[], carved: Row[]): Promise<void> {
     // LevelDB doesn't accept the same key and sequence number twice in one log.
     const rows = new Map(carved.map(([key, value]) => [key.toString('latin1'), { key, value }]))
@@ -224,14 +256,20 @@ class Repair {
   }
 }
 
-/** The first and the last block of a table don't know the table's own bounds. */
+/**
+ * Narrows a block's key range to that of its table, because the index gives only loose bounds for
+ * the first and last block.
+ */
 function withinKeys(block: TableBlock, table: ListedTable | undefined): TableBlock {
   if (table === undefined) return block
   const upTo = Buffer.compare(block.upTo, table.last) < 0 ? block.upTo : table.last
   return { ...block, after: block.after.length > 0 ? block.after : table.first, upTo }
 }
 
-/** Only level 0 may have tables that overlap. All others go to the last level, from which LevelDB never has to move them. */
+/**
+ * Assigns a level to each table. Overlapping tables go to level 0, the only level that allows
+ * overlap. All others go to the last level, from which LevelDB never has to move them.
+ */
 function withLevels(tables: readonly ListedTable[]): Map<number, ListedTable> {
   const overlapping = overlappingTables(tables)
   return new Map(
@@ -242,7 +280,10 @@ function withLevels(tables: readonly ListedTable[]): Map<number, ListedTable> {
   )
 }
 
-/** The tables whose range of keys overlaps that of another one. LevelDB may merge them at any time. */
+/**
+ * Returns the tables whose key range overlaps another table's. LevelDB may compact these tables at
+ * any time.
+ */
 export function overlappingTables<T extends ListedTable>(tables: readonly T[]): Set<T> {
   const found = new Set<T>()
   let widest: T | undefined

@@ -1,14 +1,16 @@
 /**
- * Recognises the errors of a file system that is missing a feature which LevelDB needs.
+ * Recognises errors which show that a file system doesn't support a feature that LevelDB needs.
  *
- * LevelDB reports a failed system call only as `IO error: <path>: <strerror>`, so the path tells which call it was. The
- * texts are those of glibc, musl and macOS.
+ * LevelDB reports a failed system call only as `IO error: <path>: <strerror>`, so we infer the call
+ * from the path. The patterns match the error strings of glibc, musl and macOS.
  */
 
 export interface Requirement {
-  /** Completes the sentence "The file system doesn't support …". */
+  /**
+   * The name of the feature, worded to complete the sentence "The file system doesn't support …".
+   */
   feature: string
-  /** What a user can change, other than choosing another file system. */
+  /** Advice on how the user can enable the feature without switching to another file system. */
   remedy?: string
 }
 
@@ -24,15 +26,19 @@ const LOCKS: Requirement = {
 const RENAME: Requirement = { feature: 'replacing a file by renaming another' }
 const SYNC: Requirement = { feature: 'flushing files and folders to the disk (fsync)' }
 
-/** The errors with which a file system rejects a call as such. A full, read-only or failing disk gives other ones. */
+/**
+ * Matches the errors that a file system returns for an unsupported call. A full, read-only or
+ * failing disk returns different errors.
+ */
 const UNSUPPORTED =
   /: (no such device|invalid argument|no locks available|function not implemented|(operation )?not supported)$/i
 const RENAME_REFUSED = /\.dbtmp: (file exists|operation not permitted|.*cross-device link)$/i
 const NO_MMAP = /\.(ldb|sst): no such device$/i
 
 /**
- * Returns the requirement that an error of a database in use proves to be missing. Only mmap has an error of its own:
- * the others might also come from corrupt files.
+ * Returns the missing file system feature that explains an error from an existing database, if any.
+ * Only mmap can be identified this way, because the errors for the other features can also be
+ * caused by corrupt files.
  *
  * @param detail the result of `levelMessage`
  */
@@ -40,7 +46,11 @@ export function requirementMissingInUse(detail: string): Requirement | undefined
   return NO_MMAP.test(detail) ? MMAP : undefined
 }
 
-/** Like {@link requirementMissingInUse}, but for a new database, whose files can't be the cause. */
+/**
+ * Returns the missing file system feature that explains an error from a new trial database, if any.
+ * It identifies more features than {@link requirementMissingInUse}, because corrupt files can't be
+ * the cause.
+ */
 export function requirementMissingInTrial(detail: string): Requirement | undefined {
   if (RENAME_REFUSED.test(detail)) return RENAME
   if (!UNSUPPORTED.test(detail)) return undefined
@@ -48,7 +58,7 @@ export function requirementMissingInTrial(detail: string): Requirement | undefin
   return /\.ldb: [^:]*$/.test(detail) ? MMAP : SYNC
 }
 
-/** Returns the hint for a missing requirement. */
+/** Returns the hint that tells the user how to work around a missing file system feature. */
 export function remedyFor({ remedy }: Requirement): string {
   const elsewhere = 'use a folder on another file system, such as ext4, XFS, Btrfs or APFS'
   return remedy === undefined ? elsewhere : `${remedy}, or ${elsewhere}`

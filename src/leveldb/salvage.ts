@@ -1,6 +1,6 @@
 /**
- * Reads what is left of a corrupt database, and copies it into a new one. LevelDB never sees the corrupt files, and they are
- * not changed.
+ * Salvages the readable rows of a corrupt database and copies them into a new one. The corrupt
+ * files are never opened by LevelDB and are not modified.
  */
 import { existsSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
@@ -19,35 +19,47 @@ const WRITTEN_TOGETHER = 1000
 const SIZES = { writeBufferSize: 4 << 20, maxFileSize: 2 << 20, cacheSize: 1 << 20 }
 const LAST_KEY = Buffer.alloc(64, 0xff)
 
-/** What a salvage could not read. Rows in these places may be missing, outdated, or back after their deletion. */
+/**
+ * Describes what a salvage could not read. Affected rows may be missing or stale, and deleted rows
+ * may reappear.
+ */
 export interface Losses {
-  /** Ranges of keys, including both ends. */
+  /** Key ranges that could not be read. Both bounds are inclusive. */
   ranges: { first: Buffer; last: Buffer }[]
-  /** Where logs are missing or incomplete: the positions of their first lost records. These may have had any key. */
+  /**
+   * The position of the first lost record in each missing or incomplete log. The lost records could
+   * have contained any key.
+   */
   logs: LogOffset[]
 }
 
 export interface SalvageOptions {
   /**
-   * Leaves out all writes after the first lost record of a log. The result is then an earlier state of the database, as after
-   * a crash, rather than one with a hole. @default false
+   * Discards all writes after the first lost log record. The result is then an earlier state of the
+   * database, as after a crash, rather than a state with a gap.
+   * @default false
    */
   stopsAtGap?: boolean
-  /** See `ScanOptions`. */
+  /** The log position up to which records are known to have been synced. See `ScanOptions`. */
   syncedTo?: LogOffset | undefined
 }
 
-/** Entries in the order of their keys. It is opened only when the merge reaches its first key. */
+/**
+ * A table or log that yields entries in key order. It is opened only when the merge reaches its
+ * first key.
+ */
 interface Source {
   first: Buffer
   open(): Promise<Iterator<LevelEntry>>
 }
 
 /**
- * Copies all readable rows of a closed database into a new one, durably. Holds a few tables in memory at a time.
+ * Copies all readable rows of a closed database into a new database and syncs them. Only a few
+ * tables are held in memory at a time.
  *
- * @param to is replaced. After a failure it is deleted, because the disk may be full
- * @throws the errors of `levelError`
+ * @param to the destination, which is overwritten. It is deleted after a failure, because the disk
+ *   may be full
+ * @throws the errors described at `levelError`
  */
 export async function salvageLevel(
   from: string,
@@ -75,8 +87,9 @@ export async function salvageLevel(
 }
 
 /**
- * Puts a rebuilt database in the place of a corrupt one, which is kept as `aside` until the next time. If a crash comes
- * between the two renames, {@link finishReplacing} completes it.
+ * Replaces a corrupt database with a rebuilt one. The corrupt database is kept at `aside` until the
+ * next replacement. If the process crashes between the two renames, {@link finishReplacing}
+ * completes the operation.
  */
 export async function replaceLevel(path: string, rebuilt: string, aside: string): Promise<void> {
   await rm(aside, { recursive: true, force: true })
@@ -85,15 +98,19 @@ export async function replaceLevel(path: string, rebuilt: string, aside: string)
   await syncFolder(dirname(path))
 }
 
-/** Completes a {@link replaceLevel} that a crash has interrupted. Call it before the database is opened. */
+/**
+ * Completes a {@link replaceLevel} that was interrupted by a crash. Call it before opening the
+ * database.
+ */
 export async function finishReplacing(path: string, rebuilt: string): Promise<void> {
   if (!existsSync(path) && existsSync(rebuilt)) await renamePath(rebuilt, path)
 }
 
 /**
- * Lists the newest readable version of each row of a closed database, in the order of the keys.
+ * Yields the newest readable version of each row in a closed database, in key order.
  *
- * @param losses receives what can't be read. It is complete when the listing has ended
+ * @param losses collects what could not be read. It is complete only once the iteration has
+ *   finished
  */
 export async function* readableRows(
   path: string,
@@ -110,7 +127,10 @@ export async function* readableRows(
   }
 }
 
-/** Whether MANIFEST can be relied on. Otherwise all files in the folder are read, and sequence numbers decide between them. */
+/**
+ * Checks whether MANIFEST's list of tables can be trusted. If not, every table in the folder is
+ * read, and sequence numbers decide which entries are current.
+ */
 function isListComplete({ manifest, missing }: LevelFiles): boolean {
   return manifest.fault === undefined && missing.length === 0
 }
@@ -146,7 +166,7 @@ function* entriesOf(
 ): Generator<LevelEntry> {
   for (const { after, upTo, entries } of blocksOfTable(table)) {
     if (entries !== undefined) yield* entries
-    // Otherwise only the index has been lost, which follows the last row.
+    // If the corrupt block starts at or after the last key, only the index was lost.
     else if (Buffer.compare(after, last) < 0) {
       losses.ranges.push({
         first: Buffer.from(Buffer.compare(after, first) > 0 ? after : first),
@@ -184,7 +204,7 @@ async function logSources(
 /** Merges the sources, and keeps the entry with the highest sequence number for each key. */
 async function* newestEntries(sources: readonly Source[]): AsyncGenerator<LevelEntry> {
   const waiting = sources.toSorted((a, b) => Buffer.compare(b.first, a.first))
-  /** The next entry of each open source, the smallest key last. */
+  /** The next entry of each open source, sorted so that the smallest key is last. */
   const heads: { entry: LevelEntry; rest: Iterator<LevelEntry> }[] = []
   const advance = (rest: Iterator<LevelEntry>) => {
     const next = rest.next()

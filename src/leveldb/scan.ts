@@ -1,14 +1,19 @@
 /**
- * Verifies the files of a database before LevelDB opens them. LevelDB's own checks are not enough:
+ * Verifies the files of a database before LevelDB opens them. LevelDB's own checks are not
+ * sufficient:
  *
- * - It silently skips what it can't read in its logs. That is right for a batch that was being written when the power
- *   failed, but wrong for one that was synced and corrupted later. The rest of the record tells which one it is: a crash
- *   leaves the beginning of a record, or zeros at its end.
- * - It treats MANIFEST in the same way, and then deletes all tables that the skipped edits have named. A MANIFEST that has
- *   lost edits is recognised by the files that these edits have made obsolete: it names a log or a table that is gone.
- * - It verifies no checksums in tables. A corrupt one can hide rows, or fail an assertion that ends the process.
+ * - It silently skips unreadable log records. That is correct for a batch that was being written
+ *   during a power failure, but wrong for one that was synced and became corrupt later. The remains
+ *   of the record distinguish the two cases: a crash leaves a record that is truncated or ends in
+ *   zeros.
+ * - It treats MANIFEST the same way, and then deletes all tables that the skipped edits added. We
+ *   detect lost edits through the files that they made obsolete: the MANIFEST still lists a log or
+ *   table that no longer exists.
+ * - It doesn't verify checksums in tables. A corrupt table can hide rows, or trip an assertion that
+ *   aborts the process.
  *
- * Only files that MANIFEST names count, because a crash can leave half-written tables, and logs that were replayed already.
+ * Only the files that MANIFEST lists are checked, because a crash can leave behind half-written
+ * tables and logs that have already been replayed.
  */
 import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -26,44 +31,55 @@ import {
 } from './manifest.js'
 import { isWholeTable } from './table.js'
 
-/** The folder in which a repair keeps the corrupt files. */
+/** Name of the subfolder to which a repair moves corrupt files. */
 export const LOST_FOLDER = 'lost'
 
-/** A place in a log up to which all records were synced. */
+/** A position in a log (file number and byte offset) up to which all records have been synced. */
 export interface LogOffset {
   number: number
   bytes: number
 }
 
 export interface ScanOptions {
-  /** Also verifies all tables, and so reads the whole database. @default false */
+  /**
+   * Also verifies every table, which means reading the whole database.
+   * @default false
+   */
   readsTables?: boolean
-  /** A log that ends before this position was truncated, even though that looks like a crash. */
+  /**
+   * The log position that is known to have been synced. A log that ends before it is reported as
+   * truncated, even if it looks like the result of a crash.
+   */
   syncedTo?: LogOffset | undefined
 }
 
-/** The files of a database, and what is wrong with them. */
+/** The result of a scan: the files of a database and any faults found in them. */
 export interface LevelFiles {
   manifest: LevelManifest
   /** The names of all files in the folder. */
   names: string[]
-  /** The tables and the log that MANIFEST names, but that don't exist. */
+  /** Names of the tables and the log that MANIFEST lists but that don't exist. */
   missing: string[]
-  /** Descriptions for people. Empty if LevelDB may open the database, or if there is none yet. */
+  /**
+   * Human-readable descriptions of the faults. Empty if the database is safe to open or doesn't
+   * exist yet.
+   */
   faults: string[]
 }
 
 /**
- * Verifies CURRENT, MANIFEST and the logs of a database, and checks that all its tables exist. Writes nothing to them.
- * Another process may have the database open: its changes are never mistaken for faults.
+ * Verifies CURRENT, MANIFEST and the logs of a database, and checks that all its tables exist,
+ * without modifying any of them. Another process may have the database open; its concurrent changes
+ * are never reported as faults.
  *
- * @throws the errors of the file system
+ * @throws file system errors
  */
 export async function scanLevel(path: string, options: ScanOptions = {}): Promise<LevelFiles> {
   for (let manifest = await readManifest(path); ; ) {
     const files = await scan(path, manifest, options)
     if (files.faults.length === 0) return files
-    // LevelDB deletes a file only after it has changed MANIFEST or CURRENT.
+    // Rule out a race with LevelDB, which deletes a file only after it has updated MANIFEST or
+    // CURRENT.
     const now = await readManifest(path)
     if (now.name === manifest.name && now.bytes === manifest.bytes) return files
     manifest = now
@@ -102,12 +118,15 @@ async function scan(
   return { manifest, names, missing, faults }
 }
 
-/** Whether a folder with these files has no database yet. A crash during its creation can leave LOCK, LOG and MANIFEST. */
+/**
+ * Checks whether a folder with these files contains no database yet. A crash during creation can
+ * leave LOCK, LOG and MANIFEST behind.
+ */
 function isNew(names: string[]): boolean {
   return !names.some((name) => name === 'CURRENT' || TABLE_NAME.test(name) || LOG_NAME.test(name))
 }
 
-/** Returns the names of the corrupt files that repairs have kept. */
+/** Returns the names of the corrupt files that earlier repairs moved to `lost/`. */
 export function lostFiles(path: string): Promise<string[]> {
   return readdir(join(path, LOST_FOLDER)).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'ENOENT') throw error
@@ -115,7 +134,7 @@ export function lostFiles(path: string): Promise<string[]> {
   })
 }
 
-/** Returns the tables and the log that MANIFEST names, but that are not among `names`. */
+/** Returns the tables and the log that MANIFEST lists but that are not in `names`. */
 function missingFrom(names: string[], manifest: LevelManifest): string[] {
   const files = names.filter((name) => TABLE_NAME.test(name) || LOG_NAME.test(name))
   const present = new Set(files.map(numberOf))
@@ -127,14 +146,15 @@ function missingFrom(names: string[], manifest: LevelManifest): string[] {
 }
 
 /**
- * Returns the names of the files that a database is missing, and none if it is new. Unlike {@link scanLevel}, it
- * reads only CURRENT and MANIFEST, and ignores corruption. The database may be open.
+ * Returns the names of a database's missing files, or an empty list if the database doesn't exist
+ * yet. Unlike {@link scanLevel}, it reads only CURRENT and MANIFEST and ignores corruption. The
+ * database may be open.
  */
 export async function missingLevelFiles(path: string): Promise<string[]> {
   for (let manifest = await readManifest(path); ; ) {
     const names = await readdir(path).catch(() => [] as string[])
     if (isNew(names)) return []
-    // A repair moves files there before it switches to the MANIFEST that no longer names them.
+    // A repair moves files to `lost/` before it switches to the MANIFEST that no longer lists them.
     if (names.includes(LOST_FOLDER)) names.push(...(await lostFiles(path)))
     const roots = ['CURRENT', manifest.name].filter((name) => name !== '' && !names.includes(name))
     const missing = [...roots, ...(manifest.fault ? [] : missingFrom(names, manifest))]
@@ -145,12 +165,15 @@ export async function missingLevelFiles(path: string): Promise<string[]> {
   }
 }
 
-/** Whether a log has lost records that were synced. */
+/**
+ * Checks whether a log ends before its synced position, which means that it has lost synced
+ * records.
+ */
 export function endsBefore(name: string, { end }: LevelLogFile, syncedTo?: LogOffset): boolean {
   return numberOf(name) === syncedTo?.number && end < syncedTo.bytes
 }
 
-/** The error for a database with a fault. */
+/** Creates the DATA_LOSS error that reports a fault in a database. */
 export function corruptDatabase(path: string, fault: string): DpsError {
   return new DpsError('DATA_LOSS', `${path} is corrupt: ${fault}`)
 }

@@ -1,4 +1,4 @@
-/** Measures the files of a database. */
+/** Measures the disk usage of a database. */
 import { readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { LevelDb } from './database.js'
@@ -7,7 +7,10 @@ import { INFO_LOG_BYTES_MAX } from './info-log.js'
 const FIRST_KEY = Uint8Array.of(0)
 const LAST_KEY = new Uint8Array(64).fill(0xff)
 
-/** The bytes of a database on its disk. While it is open, this doesn't look at each table, because LevelDB knows their sizes. */
+/**
+ * Returns the size of a database on disk, in bytes. If the database is open, LevelDB supplies the
+ * table sizes, which avoids a `stat` call per table.
+ */
 export async function levelBytes(
   db: Pick<LevelDb, 'approximateSize'> | undefined,
   path: string,
@@ -17,14 +20,17 @@ export async function levelBytes(
   return tables + (await fileBytes(path, (name) => !name.includes('.ldb')))
 }
 
-/** The bytes of the files in a folder, without those of folders in it. 0 if the folder can't be read. */
+/**
+ * Returns the total size, in bytes, of the files in a folder, excluding subfolders. Returns 0 if
+ * the folder can't be read.
+ */
 export async function fileBytes(
   path: string,
   counts: (name: string) => boolean = () => true,
 ): Promise<number> {
   let bytes = 0
   for (const name of (await readdir(path).catch((): string[] => [])).filter(counts)) {
-    // A file may be deleted meanwhile.
+    // The file may have been deleted since the folder was listed.
     const stats = await stat(join(path, name)).catch(() => undefined)
     if (!stats?.isFile()) continue
     const mayHaveHole = name.startsWith('LOG') && stats.size > INFO_LOG_BYTES_MAX

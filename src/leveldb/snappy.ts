@@ -1,12 +1,21 @@
 /** Decompresses the blocks of LevelDB's tables. (google/snappy, format_description.txt) */
 import { VarintReader } from './varint.js'
 
-/** By the kind of an element: the bytes of its offset. Kind 0 is a literal. */
+/**
+ * Size, in bytes, of an element's offset field, indexed by element type. Type 0 is a literal, which
+ * has no offset.
+ */
 const OFFSET_BYTES = [0, 1, 2, 4]
-/** A longer literal has its length in further bytes. */
+/**
+ * Maximum literal length that fits in the tag byte. Longer literals store their length in
+ * additional bytes.
+ */
 const SHORT_LITERAL_MAX = 60
 
-/** For blocks whose checksum is right. */
+/**
+ * Decompresses a Snappy block. The input is not validated, so the caller must verify the block's
+ * checksum first.
+ */
 export function decompress(block: Buffer): Buffer {
   const reader = new VarintReader(block)
   const out = Buffer.alloc(reader.number())
@@ -20,7 +29,7 @@ export function decompress(block: Buffer): Buffer {
       continue
     }
     const offset = numberOf(OFFSET_BYTES[kind]!) + (kind === 1 ? (tag >> 5) << 8 : 0)
-    // Byte by byte, because a copy may overlap its source.
+    // Copy byte by byte, because the source and destination may overlap.
     const end = at + (kind === 1 ? ((tag >> 2) & 7) + 4 : short)
     for (; at < end; at++) out[at] = out[at - offset]!
   }

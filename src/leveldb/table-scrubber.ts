@@ -1,14 +1,24 @@
 /**
- * Verifies the tables of open databases without making a start read them all.
+ * Verifies the tables of open databases, so that startup doesn't have to read them all.
  *
- * LevelDB verifies no checksums in tables, so a corrupt one can hide a row, return an outdated one, or end the process. This
- * file keeps three invariants against that:
+ * LevelDB doesn't verify checksums in tables, so a corrupt table can hide a row, return a stale
+ * one, or crash the process. Verifying every table before each open would make startup time grow
+ * with the size of the database. Instead, this file maintains three invariants:
  *
- * 1. A reader can have the tables with its keys verified, once after the start and then once an hour, by {@link Scrubbed.verify} or
- *    {@link Scrubbed.verifySync}. New tables count as verified until the scrubber's next step.
- * 2. Each table is verified once a week in the background, and a start continues that pass with a few tables.
- * 3. After repeated abnormal exits, or once corruption has been found, all tables are verified before LevelDB opens them.
- *    LevelDB merges tables on its own, so it can still meet a corrupt one first, but that can't become a crash loop.
+ * 1. A reader can call {@link Scrubbed.verify} or {@link Scrubbed.verifySync} to verify the tables
+ *    that cover its keys. Each table is read once after startup, and at most once an hour after
+ *    that. New tables count as verified until the scrubber's next step.
+ *
+ * 2. Every table is verified once a week in the background, from newest to oldest. Progress is
+ *    saved in the database's `SCRUB` file, and each startup advances the pass by a few tables.
+ *
+ * 3. After repeated abnormal exits, or once corruption has been found, all tables are verified
+ *    before LevelDB opens them. LevelDB compacts tables on its own, so it can still reach a corrupt
+ *    table first, but this can't become a crash loop.
+ *
+ * Compaction can also rewrite a corrupt table into one that looks intact, and delete the original.
+ * To preserve the evidence, each unverified table has a hard link, which is removed only after the
+ * table has been verified.
  *
  * See docs/decisions/0127-starts-seals-and-joins.md and 0160-recovery-from-corruption.md.
  */
@@ -33,7 +43,7 @@ import { fileNameOf, type LiveTable, LOG_NAME, liveTables, numberOf } from './ma
 import { corruptDatabase, type LogOffset } from './scan.js'
 import { isWholeTable } from './table.js'
 
-/** The keys from `gte` up to, but without, `lt`. */
+/** A half-open key range, from `gte` (inclusive) to `lt` (exclusive). */
 export interface KeySpan {
   gte: Uint8Array
   lt: Uint8Array
@@ -41,38 +51,54 @@ export interface KeySpan {
 
 export type ScrubbedDb = LevelDb & Scrubbed
 
-/** The methods that verify throw DATA_LOSS if a table with these keys is corrupt, and UNAVAILABLE if the disk fails. */
+/**
+ * Verification methods that the scrubber adds to a database. They throw DATA_LOSS if a table that
+ * covers the requested keys is corrupt, and UNAVAILABLE if the disk fails.
+ */
 export interface Scrubbed {
   /**
-   * Verifies the tables that may have these keys, unless that was done in this hour.
+   * Verifies the tables that may contain the given keys, skipping those that were already verified
+   * in the current one-hour period.
    *
-   * @param keys single keys and spans. @default all keys
+   * @param keys individual keys and key ranges
+   * @default all keys
    */
   verify(keys?: readonly (Uint8Array | KeySpan)[]): Promise<void>
-  /** Like {@link verify} for one key, but blocks the event loop. */
+  /** Synchronous version of {@link verify} for a single key. It blocks the event loop. */
   verifySync(key: Uint8Array): void
-  /** Whether {@link verify} would succeed for this key without reading anything. */
+  /**
+   * Checks whether all tables that cover a key are already verified, so that {@link verify} would
+   * succeed without any I/O.
+   */
   isVerified(key: Uint8Array): boolean
-  /** Reads the tables now, even those that were verified before. */
+  /** Reads and verifies the tables now, including those that were verified before. */
   scrub(options?: ScrubOptions): Promise<void>
   /**
-   * Records how long the log is, so that the next start can tell a truncated log from one that a crash has interrupted. Call
-   * it after a synced write that exists nowhere else. Never rejects.
+   * Records the current length of the log, so that the next startup can distinguish a truncated log
+   * from one that was cut short by a crash. Call it after a synced write whose data exists nowhere
+   * else. Never rejects.
    */
   noteLogEnd(): Promise<void>
 }
 
 export interface ScrubOptions extends AbortOptions {
-  /** Leaves out the tables without these keys. @default all keys */
+  /**
+   * Restricts the scrub to tables that overlap these key ranges.
+   * @default all keys
+   */
   spans?: readonly KeySpan[]
-  /** Leaves out the tables that were verified less than this time ago. @default 0 */
+  /**
+   * Skips tables that were verified within this many milliseconds.
+   * @default 0
+   */
   validMs?: number
 }
 
 export interface ScrubbedInit {
   /**
-   * Verifies each table once more after LevelDB has merged it, unless it has existed for less than one step of the scrubber.
-   * Until then it keeps its space. Otherwise only tables from before the start that were never verified get this check.
+   * Verifies each table once more after LevelDB has compacted it, unless the table existed for less
+   * than one scrubber step. The table's disk space is not freed until then. If false, this check
+   * applies only to tables that existed at startup and have not been verified since.
    *
    * @default false
    */
@@ -80,10 +106,10 @@ export interface ScrubbedInit {
 }
 
 /**
- * Opens a database after a check of its files.
+ * Verifies the files of a database and opens it.
  *
- * @param onDamage called at most once, if a table turns out to be corrupt while the database is open
- * @throws DATA_LOSS, and the other errors of `levelError`
+ * @param onDamage called at most once, if a corrupt table is found while the database is open
+ * @throws DATA_LOSS, and the other errors described at `levelError`
  */
 export type OpenChecked = (
   path: string,
@@ -92,7 +118,10 @@ export type OpenChecked = (
   options?: ScrubbedInit,
 ) => Promise<ScrubbedDb>
 
-/** Verifies all tables first, and none later. For commands that read the whole database anyway. */
+/**
+ * Opens a database after verifying all its tables, with no background scrubbing. Intended for
+ * commands that read the whole database anyway.
+ */
 export const openFullyChecked: OpenChecked = (...args) =>
   new TableScrubber({ ...systemTime, log: {} }, { name: 'check', verifiesAll: true }).open(...args)
 
@@ -101,40 +130,62 @@ export interface TableScrubberComponents extends PacedWorkerComponents {
 }
 
 export interface TableScrubberInit {
-  /** Names the worker. */
+  /** Name of the background worker. */
   name: string
-  /** Called if a table can't be read in the background. */
+  /** Called if the background scrub fails to read a table. */
   onError?(error: unknown): void
-  /** Bytes of one database that a start verifies, and one step in the background. @default 16 MiB */
+  /**
+   * Number of bytes to verify per database at startup and in each background step.
+   * @default 16 MiB
+   */
   stepBytes?: number
-  /** Verifies all tables before a database is opened. @default false */
+  /**
+   * Verifies all tables before a database is opened.
+   * @default false
+   */
   verifiesAll?: boolean
 }
 
 type Closable = Openable & Pick<LevelDb, 'attachResource'>
 
-/** Time in which each table is verified once. */
+/** Duration of one scrub pass, in which every table is verified once. */
 const PERIOD_MS = 7 * DAY_MS
-/** How long reads rely on the check of a table. */
+/** How long reads trust a table's verification before the table must be verified again. */
 const VERIFIED_MS = HOUR_MS
-/** A node that was off catches up after this time. */
+/**
+ * Delay between startup and the first background step, in which a node that was offline starts to
+ * catch up.
+ */
 const FIRST_STEP_MS = 60_000
 const SHARE = 0.1
-/** After so many abnormal exits in a row, a table may be their cause. Nothing tells that from `kill -9` or a power cut. */
+/**
+ * Number of consecutive abnormal exits after which a corrupt table is suspected. Such a crash is
+ * indistinguishable from `kill -9` or a power failure.
+ */
 const CRASHES_SUSPECT = 2
-/** In the directory of the database. LevelDB ignores it. */
+/**
+ * Name of the file that stores the scrub progress. It lives in the database folder, where LevelDB
+ * ignores it.
+ */
 const PROGRESS_FILE = 'SCRUB'
 /**
- * The ending of a hard link to a table that is not verified yet. LevelDB may merge a corrupt table into one that looks
- * intact, and delete it. The link keeps it until it has been verified.
+ * Suffix of the hard link to a table that has not been verified yet. LevelDB may compact a corrupt
+ * table into one that looks intact, and delete the original. The link preserves the original until
+ * it has been verified.
  */
 const UNCHECKED = '.unchecked'
-/** A start verifies this many merged tables, and the first step the others. LevelDB may have merged all of its tables. */
+/**
+ * Maximum number of compacted tables to verify at startup; the first background step verifies the
+ * rest. The limit is needed because LevelDB may have compacted all its tables.
+ */
 const MERGED_AT_START_MAX = 16
 const ALL_KEYS = { first: Buffer.alloc(0), last: Buffer.alloc(64, 0xff) }
 const NEWEST = Number.MAX_SAFE_INTEGER
 
-/** Opens a database with a scrubber of its own, which runs until the database is closed. See {@link OpenChecked}. */
+/**
+ * Opens a database with a dedicated scrubber, which runs until the database is closed. See
+ * {@link OpenChecked}.
+ */
 export async function openScrubbed<DB extends Closable>(
   make: () => DB,
   path: string,
@@ -153,9 +204,11 @@ export async function openScrubbed<DB extends Closable>(
 }
 
 /**
- * What {@link Scrubbed.noteLogEnd} has recorded since a closed database was last opened.
+ * Returns the log position that {@link Scrubbed.noteLogEnd} recorded since a closed database was
+ * last opened.
  *
- * @returns `'none'` if it was never called, and undefined if that is not known
+ * @returns `'none'` if `noteLogEnd` was not called in that time, or undefined if the position is
+ *   unknown
  */
 export async function notedLogEnd(path: string): Promise<LogOffset | 'none' | undefined> {
   return (await loadProgress(path)).logEnd
@@ -183,20 +236,28 @@ export class TableScrubber {
     })
   }
 
+  /** Starts background scrubbing. The first step runs after one minute. */
   start(): void {
     this.#worker.start(FIRST_STEP_MS)
   }
 
+  /** Stops background scrubbing. The databases stay open. */
   stop(): Promise<void> {
     return this.#worker.stop()
   }
 
-  /** Verifies the logs, MANIFEST and the next few tables, and opens the database. See {@link OpenChecked}. */
+  /**
+   * Verifies the logs, MANIFEST and the next few tables, and opens the database. See
+   * {@link OpenChecked}.
+   */
   open(...[path, init, onDamage, options]: Parameters<OpenChecked>): Promise<ScrubbedDb> {
     return this.openWith(() => levelDb(path, init), path, onDamage, options)
   }
 
-  /** Like {@link open}, for another kind of database. */
+  /**
+   * Verifies and opens a database like {@link open}, but creates it with `make`, so it can be of
+   * any class.
+   */
   async openWith<DB extends Closable>(
     make: () => DB,
     path: string,
@@ -237,9 +298,9 @@ export class TableScrubber {
   }
 
   /**
-   * Reads the tables of all open databases now.
+   * Verifies the tables of all open databases now.
    *
-   * @throws the first DATA_LOSS or UNAVAILABLE, after the last database
+   * @throws the first DATA_LOSS or UNAVAILABLE error, once all databases have been checked
    */
   async checkAll(options: AbortOptions = {}): Promise<void> {
     const failures: unknown[] = []
@@ -255,7 +316,7 @@ export class TableScrubber {
       try {
         hasMore = (await scrub.step()) || hasMore
       } catch (error) {
-        // It must not keep the other databases from being checked.
+        // A failure in one database must not prevent the others from being checked.
         scrub.failure = error
       }
     }
@@ -267,15 +328,21 @@ export class TableScrubber {
 }
 
 interface Progress {
-  /** A pass goes from the newest table to the oldest. It continues below the table with this number. */
+  /**
+   * Cursor of the current pass, which goes from the newest table to the oldest. The pass resumes at
+   * the first table with a lower file number.
+   */
   below: number
-  /** The checks that were due until this time are done. Milliseconds since the epoch. */
+  /** Time, in milliseconds since the epoch, up to which all scheduled checks have been done. */
   doneUntilMs: number
-  /** True in the file that an abnormal exit leaves, and after corruption was found. */
+  /**
+   * True while the database is open, so it remains set after an abnormal exit. It also stays set
+   * after corruption was found.
+   */
   isOpen: boolean
-  /** Abnormal exits since the database was last closed or completely verified. */
+  /** Number of abnormal exits since the database was last closed cleanly or fully verified. */
   crashes: number
-  /** See {@link notedLogEnd}. */
+  /** The recorded end of the log. See {@link notedLogEnd}. */
   logEnd?: LogOffset | 'none'
 }
 
@@ -289,12 +356,12 @@ async function loadProgress(path: string): Promise<Partial<Progress>> {
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return {}
   }
-  // Nothing is known about the last pass, so the next one is due.
+  // The progress file is unreadable or invalid, so treat the next pass as due.
   return { doneUntilMs: 0 }
 }
 
 interface Table extends Pick<LiveTable, 'name' | 'number' | 'first' | 'last'> {
-  /** True if only its link is left. */
+  /** True if LevelDB has compacted the table and only its hard link remains. */
   isMerged?: boolean
 }
 
@@ -302,30 +369,36 @@ interface ScrubInit extends Required<ScrubbedInit> {
   stepBytes: number
 }
 
-/** The checks of one database. */
+/** Tracks and performs the table verification for one database. */
 class Scrub implements Scrubbed {
   readonly #path: string
   readonly #clock: Clock
   readonly #init: ScrubInit
-  /** Reads of tables, so that concurrent callers read each one only once. */
+  /** Serialises table reads, so that concurrent callers read each table only once. */
   readonly #reading = new SerialQueue()
   readonly #saving = new SerialQueue()
   readonly #progress: Progress
-  /** The tables that were not verified in this hour, and the corrupt ones, by their numbers. */
+  /**
+   * Tables that are corrupt or have not been verified in the current one-hour period, keyed by file
+   * number.
+   */
   readonly #unchecked = new Map<number, Table>()
-  /** The monotonic times at which tables were last verified, by their numbers. */
+  /** Monotonic time of each table's last verification, keyed by file number. */
   readonly #verifiedMs = new Map<number, number>()
   readonly #corrupt = new Set<number>()
   /** The live tables as of the last step. */
   #known: readonly Table[] = []
-  /** When all known tables become unverified again. A monotonic time. */
+  /** Monotonic time at which the verification of all known tables expires. */
   #expiresAtMs: number
   #hasBegun = false
-  /** A call of {@link noteLogEnd} that has not begun to measure yet, so that later calls can share it. */
+  /**
+   * A pending call of {@link noteLogEnd} that has not measured the log yet, and that later calls
+   * can therefore share.
+   */
   #nextNote: Promise<void> | undefined
   #damage: DpsError | undefined
   onDamage: (error: DpsError) => void = () => {}
-  /** An error of the passes that was not reported yet. */
+  /** A background scrub error that has not been reported yet. */
   failure: unknown
 
   constructor(path: string, clock: Clock, init: ScrubInit, before: Partial<Progress>) {
@@ -342,7 +415,12 @@ class Scrub implements Scrubbed {
     }
   }
 
-  /** Call it before LevelDB opens the files. @throws DATA_LOSS, and UNAVAILABLE if all tables must be verified */
+  /**
+   * Runs the startup checks. Call it before LevelDB opens the files.
+   *
+   * @throws DATA_LOSS if a table is corrupt, or UNAVAILABLE if all tables must be verified and one
+   *   can't be read
+   */
   async begin(verifiesAll: boolean): Promise<void> {
     const progress = this.#progress
     progress.crashes = progress.isOpen ? progress.crashes + 1 : 0
@@ -358,9 +436,9 @@ class Scrub implements Scrubbed {
     } else {
       await this.#continuePass(() => true)
       const read = fileReader()
-      // Opening may need their space.
+      // Release compacted tables first, because opening the database may need their disk space.
       for (const table of merged.slice(0, MERGED_AT_START_MAX)) await this.#tryTable(table, read)
-      // Tables that can't be linked, for example on exFAT, are verified now.
+      // Verify any table now that can't be hard-linked, for example on exFAT.
       for (const table of await this.#link(this.#unchecked.values()))
         await this.#tryTable(table, read)
       if (this.#damage !== undefined) throw this.#damage
@@ -368,7 +446,10 @@ class Scrub implements Scrubbed {
     await this.#save()
   }
 
-  /** Call it when LevelDB has opened the files, and so has turned the logs into tables. */
+  /**
+   * Clears the recorded log position. Call it once LevelDB has opened the database, which flushes
+   * the logs to tables.
+   */
   async opened(): Promise<void> {
     this.#progress.logEnd = 'none'
     await this.#save()
@@ -377,12 +458,16 @@ class Scrub implements Scrubbed {
   async end(): Promise<void> {
     await this.#reading.close()
     if (!this.#hasBegun) return
-    // After corruption, the next start must not open these files on the word of a sample.
+    // After corruption, leave `isOpen` set so that the next startup verifies all tables instead of
+    // a sample.
     if (this.#damage === undefined) this.#progress.isOpen = false
     await this.#save()
   }
 
-  /** The tables that LevelDB has merged, and of which only links are left. Their keys are no longer known. */
+  /**
+   * Lists the tables that LevelDB has compacted and that survive only as hard links. Their key
+   * ranges are no longer known.
+   */
   async #merged(): Promise<Table[]> {
     const names = await readdir(this.#path).catch((): string[] => [])
     const present = new Set(names)
@@ -393,7 +478,11 @@ class Scrub implements Scrubbed {
       .map((table) => ({ ...table, ...ALL_KEYS, isMerged: true }))
   }
 
-  /** @returns the tables that have no link, because it could not be made */
+  /**
+   * Creates a hard link for each table that doesn't have one yet.
+   *
+   * @returns the tables for which no link could be created
+   */
   async #link(tables: Iterable<Table>): Promise<Table[]> {
     const names = new Set(await readdir(this.#path).catch((): string[] => []))
     const failed: Table[] = []
@@ -405,7 +494,10 @@ class Scrub implements Scrubbed {
     return failed
   }
 
-  /** Copying a directory may turn the links into files of their own, so those are replaced. */
+  /**
+   * Ensures that every table has a hard link. Copying a folder can turn the links into independent
+   * files, so those are replaced.
+   */
   async #linkAll(tables: readonly Table[]): Promise<void> {
     for (const { name } of tables) {
       const stats = await stat(join(this.#path, name)).catch(() => undefined)
@@ -414,13 +506,20 @@ class Scrub implements Scrubbed {
     await this.#link(tables)
   }
 
-  /** Verifies the tables that LevelDB has merged, so that their links free their space. */
+  /**
+   * Verifies the tables that LevelDB has compacted, so that their links can be removed and their
+   * space freed.
+   */
   async #checkMerged(): Promise<void> {
     const read = fileReader()
     for (const table of await this.#merged()) await this.#tryTable(table, read)
   }
 
-  /** Verifies the next tables, if they are due. @returns whether more are due now */
+  /**
+   * Runs one background step, which verifies the next tables that are due.
+   *
+   * @returns whether more tables are already due
+   */
   step(): Promise<boolean> {
     return this.#reading.run(async () => {
       await this.#checkMerged()
@@ -474,7 +573,10 @@ class Scrub implements Scrubbed {
     }
   }
 
-  /** A table that has not been read for long may have left the page cache, so LevelDB would get it from the disk again. */
+  /**
+   * Marks all known tables as unverified once an hour. A table that hasn't been read recently may
+   * have been evicted from the page cache, so LevelDB would read it from disk again.
+   */
   #expire(): void {
     const nowMs = this.#clock.monotonicMs()
     if (nowMs < this.#expiresAtMs) return
@@ -509,7 +611,8 @@ class Scrub implements Scrubbed {
     this.#nextNote ??= this.#saving
       .run(async () => {
         this.#nextNote = undefined
-        // If this fails, nothing is known, which is not the same as "no such write".
+        // If the measurement fails, the position must be recorded as unknown, which is different
+        // from `'none'`.
         delete this.#progress.logEnd
         this.#progress.logEnd = await syncedLogEnd(this.#path)
       })
@@ -518,14 +621,21 @@ class Scrub implements Scrubbed {
     return this.#nextNote
   }
 
-  /** Like `#checkTable`, but a failure of the disk is only noted for the worker. */
+  /**
+   * Verifies a table like `#checkTable`, but saves a disk error for the worker to report instead of
+   * throwing it.
+   */
   async #tryTable(table: Table, read: ReadFile): Promise<void> {
     await this.#checkTable(table, read).catch((error) => {
       this.failure = error
     })
   }
 
-  /** Reports the table if it is corrupt. @throws UNAVAILABLE */
+  /**
+   * Reads and verifies a table, and reports it if it is corrupt.
+   *
+   * @throws UNAVAILABLE if the disk fails
+   */
   async #checkTable(table: Table, read: ReadFile): Promise<void> {
     const path = join(this.#path, table.name)
     const readIfThere = (path: string) => read(path).catch((error) => unlessMissing(path, error))
@@ -533,9 +643,11 @@ class Scrub implements Scrubbed {
   }
 
   /**
-   * Records the verdict before it returns, and resolves when the link is gone.
+   * Verifies the bytes of a table and records the result synchronously. The promise resolves once
+   * the table's hard link, if no longer needed, has been removed.
    *
-   * @param file undefined if LevelDB has replaced the table meanwhile. It reports a lost one itself
+   * @param file undefined if LevelDB has replaced the table in the meantime. LevelDB reports lost
+   *   tables itself
    */
   async #judge(table: Table, file: Buffer | undefined): Promise<void> {
     const { name, number, isMerged } = table
@@ -554,7 +666,12 @@ class Scrub implements Scrubbed {
     this.onDamage(this.#damage)
   }
 
-  /** Reads the tables of one step. Each table takes its share of the period. @returns whether more are due */
+  /**
+   * Verifies one step's worth of tables. Each table is allotted a share of the scrub period in
+   * proportion to its size.
+   *
+   * @returns whether more tables are due
+   */
   async #continuePass(isDue: (dueMs: number) => boolean): Promise<boolean> {
     const progress = this.#progress
     const tables = await liveTables(this.#path)
@@ -563,7 +680,8 @@ class Scrub implements Scrubbed {
     const read = fileReader()
     for (let bytes = 0; bytes < allBytes; ) {
       const table = tables.find(({ number }) => number < progress.below) ?? tables[0]!
-      // The clock may have been set back, and a long pause is worth one pass at most.
+      // Clamp the start time: the clock may have moved backwards, and a long pause should cost at
+      // most one pass.
       const fromMs = Math.max(nowMs - PERIOD_MS, Math.min(nowMs, progress.doneUntilMs))
       const dueMs = fromMs + Math.ceil((PERIOD_MS * table.bytes) / allBytes)
       if (progress.doneUntilMs > nowMs) progress.doneUntilMs = nowMs
@@ -578,14 +696,20 @@ class Scrub implements Scrubbed {
     return false
   }
 
-  /** Needs no sync and may fail: a check that was not recorded is repeated. */
+  /**
+   * Saves the scrub progress. The write is not synced and errors are ignored, because an unrecorded
+   * check is simply repeated.
+   */
   #save(): Promise<void> {
     const write = () => writeFile(join(this.#path, PROGRESS_FILE), JSON.stringify(this.#progress))
     return this.#saving.run(write).catch(() => {})
   }
 }
 
-/** The end of the newest log. It is synced first, so that no power cut can leave it shorter. */
+/**
+ * Returns the end position of the newest log. The log is synced first, so that a power failure
+ * can't leave it shorter.
+ */
 async function syncedLogEnd(path: string): Promise<LogOffset> {
   const logs = (await readdir(path)).filter((name) => LOG_NAME.test(name))
   const number = Math.max(...logs.map(numberOf))
@@ -599,7 +723,11 @@ async function syncedLogEnd(path: string): Promise<LogOffset> {
   }
 }
 
-/** @throws UNAVAILABLE for any error but ENOENT */
+/**
+ * Handles a read error by returning undefined if the file doesn't exist.
+ *
+ * @throws UNAVAILABLE for any error other than ENOENT
+ */
 function unlessMissing(path: string, cause: unknown): undefined {
   const { code, message } = cause as NodeJS.ErrnoException
   if (code === 'ENOENT') return undefined
@@ -612,7 +740,10 @@ function overlaps({ first, last }: Table, keys: Uint8Array | KeySpan): boolean {
     : compare(first, keys.lt) < 0 && compare(last, keys.gte) >= 0
 }
 
-/** Each lookup compares its key with all unverified tables. Most keys differ early, so this beats a native call. */
+/**
+ * Compares two keys bytewise. Each lookup compares its key with all unverified tables, and most
+ * keys differ early, so this loop is faster than a native call.
+ */
 function compare(a: Uint8Array, b: Uint8Array): number {
   const length = Math.min(a.length, b.length)
   for (let at = 0; at < length; at++) if (a[at] !== b[at]) return a[at]! - b[at]!

@@ -1,7 +1,9 @@
 /**
- * Reads and verifies LevelDB's tables without LevelDB. A table consists of blocks, each followed by a trailer: a u8 type
- * and a u32 masked CRC-32C of both. A footer points to the index of all data blocks. No block is parsed before its
- * checksum has been verified. (google/leveldb, doc/table_format.md)
+ * Reads and verifies LevelDB's table files without going through LevelDB.
+ *
+ * A table consists of blocks. Each block is followed by a trailer: a u8 type, and a u32 masked
+ * CRC-32C of the block and its type. A footer points to the index of all data blocks. A block is
+ * never parsed before its checksum has been verified. (google/leveldb, doc/table_format.md)
  */
 import { crc32c } from '../base/index.js'
 import { entryOf, type LevelEntry, TAG_BYTES, userKeyOf } from './entries.js'
@@ -12,30 +14,33 @@ import { encodeFields, VarintReader } from './varint.js'
 export const FOOTER_BYTES = 48
 export const TRAILER_BYTES = 5
 const TABLE_MAGIC = Buffer.from('57fb808b247547db', 'hex')
-/** The type of a block that is compressed. The only other type is 0. */
+/** Block type of a Snappy-compressed block. The only other type is 0 (uncompressed). */
 const SNAPPY = 1
 const NO_KEY: Buffer = Buffer.alloc(0)
 /** An internal key that sorts after all keys that we write. */
 const AFTER_ALL_KEYS = Buffer.alloc(64 + TAG_BYTES, 0xff)
 
-/** Where a block is in its file. The size doesn't include the trailer. */
+/** The location of a block in its table file. The size excludes the trailer. */
 export interface BlockHandle {
   offset: number
   size: number
 }
 
-/** A data block, or what is left of it. */
+/** A data block of a table, which may be corrupt. */
 export interface TableBlock {
-  /** All its keys are greater than `after`, which is empty for the first block, and none is greater than `upTo`. */
+  /**
+   * Key range of the block: every key is greater than `after` and at most `upTo`. `after` is empty
+   * for the first block.
+   */
   after: Buffer
   upTo: Buffer
-  /** The bytes in the file, with the trailer. */
+  /** The raw bytes of the block as stored in the file, including the trailer. */
   stored: Buffer
-  /** Undefined if the block is corrupt. */
+  /** The decoded entries, or undefined if the block is corrupt. */
   entries: LevelEntry[] | undefined
 }
 
-/** Whether the footer and all blocks of a table are intact. */
+/** Checks whether the footer and all blocks of a table are intact. */
 export function isWholeTable(file: Buffer): boolean {
   const footer = readFooter(file)
   if (footer === undefined) return false
@@ -46,7 +51,10 @@ export function isWholeTable(file: Buffer): boolean {
   })
 }
 
-/** Reads the footer from the last bytes of a table. Undefined if it is corrupt. The footer has no checksum. */
+/**
+ * Parses the footer from the last bytes of a table. Returns undefined if the footer is malformed;
+ * it has no checksum to verify.
+ */
 export function readFooter(tail: Buffer): { filters: BlockHandle; index: BlockHandle } | undefined {
   if (tail.length < FOOTER_BYTES || !tail.subarray(-8).equals(TABLE_MAGIC)) return undefined
   try {
@@ -58,10 +66,10 @@ export function readFooter(tail: Buffer): { filters: BlockHandle; index: BlockHa
 }
 
 /**
- * Verifies a block and decompresses it.
+ * Verifies a block's checksum and decompresses the block if necessary.
  *
- * @param stored the block with its trailer
- * @returns undefined if it is corrupt
+ * @param stored the block, including its trailer
+ * @returns the block's contents, or undefined if it is corrupt
  */
 export function verifiedBlock(stored: Buffer): Buffer | undefined {
   if (!hasChecksum(stored)) return undefined
@@ -79,8 +87,9 @@ function storedAt(file: Buffer, { offset, size }: BlockHandle): Buffer {
 }
 
 /**
- * Returns the index of a table. If the index or the footer is corrupt, or the file is truncated, the index is rebuilt from
- * the data blocks. Its last entry then covers the rest of the file, as one corrupt block.
+ * Returns the index block of a table. If the index or footer is corrupt, or the file is truncated,
+ * the index is rebuilt from the data blocks. The last entry of a rebuilt index treats the rest of
+ * the file as one corrupt block.
  */
 export function indexOfTable(file: Buffer): Buffer {
   const footer = readFooter(file)
@@ -96,7 +105,10 @@ export function indexOfTable(file: Buffer): Buffer {
   return encodeIndex([...rows, { key: AFTER_ALL_KEYS, value: encodeFields(offset, size) }])
 }
 
-/** Finds the end of a block without the index: it is where a trailer has the checksum of all bytes before it. */
+/**
+ * Finds the end of a data block without the index, by scanning for a trailer whose checksum matches
+ * all bytes since `offset`.
+ */
 function dataBlockAt(file: Buffer, offset: number): { size: number; lastKey: Buffer } | undefined {
   let [crc, covered] = [0, offset]
   for (let end = offset; end + TRAILER_BYTES <= file.length; end++) {
@@ -106,17 +118,17 @@ function dataBlockAt(file: Buffer, offset: number): { size: number; lastKey: Buf
     covered = end + 1
     if (masked(crc) !== checksum) continue
     try {
-      // The filter block follows the data blocks. Read as one of them, it has no rows.
+      // The filter block follows the data blocks. When parsed as a data block, it has no rows.
       const last = [...rowsOf(verifiedBlock(file.subarray(offset, end + TRAILER_BYTES))!)].at(-1)
       return last && { size: end - offset, lastKey: last.key }
     } catch {
-      // The checksum has matched by chance.
+      // The checksum matched by chance.
     }
   }
   return undefined
 }
 
-/** In an index, each row is a restart point. */
+/** Encodes rows as an index block, in which every row is a restart point. */
 function encodeIndex(rows: readonly Row[]): Buffer {
   const restarts = Buffer.alloc(4 * (rows.length + 1))
   let at = 0
@@ -130,7 +142,7 @@ function encodeIndex(rows: readonly Row[]): Buffer {
   return Buffer.concat([...parts, restarts])
 }
 
-/** Lists the data blocks of a table in the order of their keys, including the corrupt ones. */
+/** Yields the data blocks of a table in key order, including corrupt blocks. */
 export function* blocksOfTable(file: Buffer): Generator<TableBlock> {
   let after = NO_KEY
   for (const { key, value } of rowsOf(indexOfTable(file))) {
@@ -143,14 +155,16 @@ export function* blocksOfTable(file: Buffer): Generator<TableBlock> {
 }
 
 /**
- * Finds the only block that may have a key.
+ * Finds the only block that may contain a key.
  *
- * @param index the table's index. Each row has a key that no key in its block exceeds
+ * @param index the table's index block. The key of each row is an upper bound for the keys in that
+ *   row's block
  */
 export function findBlock(index: Buffer, key: Uint8Array): BlockHandle | undefined {
   const { restarts, end } = layoutOf(index)
   let found: number | undefined
-  // In an index, each row is a restart point and has its whole key, so a binary search can compare the keys in place.
+  // In an index block, every row is a restart point and stores its full key, so the binary search
+  // can compare keys in place.
   for (let from = 0, to = restarts; from < to; ) {
     const middle = (from + to) >> 1
     const rowStart = index.readUInt32LE(end + 4 * middle)
@@ -164,7 +178,10 @@ export function findBlock(index: Buffer, key: Uint8Array): BlockHandle | undefin
   return handleOf(rowAt(new VarintReader(index, found), NO_KEY).value)
 }
 
-/** The value of a key in a verified block. Deletions are ignored. */
+/**
+ * Returns the value of a key in a verified block, or undefined if there is none. Deletion markers
+ * are ignored.
+ */
 export function findValue(block: Buffer, key: Uint8Array): Buffer | undefined {
   for (const row of rowsOf(block)) {
     if (row.key.length !== key.length + TAG_BYTES) continue
@@ -176,12 +193,15 @@ export function findValue(block: Buffer, key: Uint8Array): Buffer | undefined {
 }
 
 interface Row {
-  /** An internal key. */
+  /** The row's internal key: the user key followed by its tag. */
   key: Buffer
   value: Buffer
 }
 
-/** A block ends with the positions of its restart points, and their number. */
+/**
+ * Returns the number of restart points in a block and the offset at which its rows end. A block
+ * ends with the offsets of its restart points, followed by their count.
+ */
 function layoutOf(block: Buffer): { restarts: number; end: number } {
   const restarts = block.readUInt32LE(block.length - 4)
   return { restarts, end: block.length - 4 * (restarts + 1) }
@@ -196,7 +216,10 @@ function* rowsOf(block: Buffer): Generator<Row> {
   }
 }
 
-/** A row omits the beginning of its key that it shares with the key before. */
+/**
+ * Decodes the next row of a block. Keys are prefix-compressed: a row omits the prefix that it
+ * shares with the previous key.
+ */
 function rowAt(reader: VarintReader, before: Buffer): Row {
   const [shared, own, valueBytes] = [reader.number(), reader.number(), reader.number()]
   const end = reader.bytes(own)

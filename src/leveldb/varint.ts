@@ -1,4 +1,7 @@
-/** Reads numbers in LevelDB's format: 7 bits in each byte, the lowest first. */
+/**
+ * Reads varints and byte strings in LevelDB's encoding. A varint has 7 bits per byte, least
+ * significant bits first.
+ */
 export class VarintReader {
   readonly #bytes: Buffer
   #at: number
@@ -8,17 +11,21 @@ export class VarintReader {
     this.#at = at
   }
 
+  /** Offset of the next byte to read. */
   get at(): number {
     return this.#at
   }
 
+  /** Whether the reader has reached the end of its input. */
   get ended(): boolean {
     return this.#at >= this.#bytes.length
   }
 
   /**
-   * Reads a number. A damaged one may exceed 2^53, and then points beyond the end of any file.
-   * @throws RangeError at the end of the bytes
+   * Reads a varint. A corrupt varint may exceed 2^53; as an offset, it then points past the end of
+   * any file.
+   *
+   * @throws RangeError if the input ends first
    */
   number(): number {
     let value = 0
@@ -29,18 +36,22 @@ export class VarintReader {
     }
   }
 
+  /** Reads `length` bytes and returns them as a view, which is shorter if the input ends first. */
   bytes(length: number): Buffer {
     this.#at += length
     return this.#bytes.subarray(this.#at - length, this.#at)
   }
 
-  /** Reads bytes that follow their length. */
+  /** Reads a length-prefixed byte string. */
   sized(): Buffer {
     return this.bytes(this.number())
   }
 }
 
-/** Encodes numbers, and byte strings after their lengths, in the way that {@link VarintReader} reads them. */
+/**
+ * Encodes numbers as varints and byte strings with a length prefix, in the format that
+ * {@link VarintReader} reads.
+ */
 export function encodeFields(...fields: (number | Uint8Array)[]): Buffer {
   return Buffer.concat(
     fields.flatMap((field) =>

@@ -1,8 +1,9 @@
 /**
- * Lists a limited number of rows without holes.
+ * Reads a page of rows without silently skipping any.
  *
- * An iterator skips a table that it can't open, for example when the process has too many open files. classic-level
- * 3.0.0 reports that only at the end of the range: not at a `limit`, and not to a reader that stops early. See
+ * An iterator skips a table that it can't open, for example when the process has too many open
+ * files. classic-level 3.0.0 reports the error only at the end of the range, so it is lost if the
+ * iterator reaches its `limit` or the reader stops early. See
  * findings/classic-level-limit-hides-errors.sh.
  */
 
@@ -12,7 +13,10 @@ interface PageRange<K> {
   lt?: K
   lte?: K
   reverse?: boolean
-  /** False leaves the values undefined. @default true */
+  /**
+   * Whether to read the values. If false, they are undefined.
+   * @default true
+   */
   values?: boolean
   fillCache?: boolean
 }
@@ -23,11 +27,12 @@ interface Rows<K, V> {
 }
 
 /**
- * Returns the first `limit` rows of a range, and fewer only at its end. Use it wherever a row that is left out could do
- * harm. A full page is read twice: the second time without a limit, up to its last key.
+ * Returns the first `limit` rows of a range, or fewer only if the range ends. Use it wherever a
+ * silently skipped row could cause harm. A full page is read twice: the second read has no limit
+ * and ends at the page's last key, so that errors are reported.
  *
- * @param options.limit at least 1
- * @throws the error of LevelDB if a table can't be read
+ * @param options.limit the page size, at least 1
+ * @throws LevelDB's error if a table can't be read
  */
 export async function wholePage<K, V>(
   db: Rows<K, V>,
@@ -39,7 +44,8 @@ export async function wholePage<K, V>(
     const [last] = rows.at(-1)!
     // `gte` and `lte` take precedence over `gt` and `lt`.
     const whole = await db.iterator({ ...range, [range.reverse ? 'gte' : 'lte']: last }).all()
-    // Otherwise rows were deleted meanwhile, and the page would look like the last one.
+    // A shorter result means that rows were deleted concurrently. Retry, because it would look like
+    // the last page.
     if (whole.length >= limit) return whole.slice(0, limit)
   }
 }

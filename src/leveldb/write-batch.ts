@@ -1,16 +1,19 @@
-/** Writes several changes at once, in the cheapest way that LevelDB has for their size. */
+/** Writes a batch of changes, using whichever LevelDB batch API is cheaper for its size. */
 import type { AbstractBatchOperation } from 'abstract-level'
 import type { Level } from 'level'
 
 /**
- * A chained batch is ten times cheaper for small values than an array of operations. But only the garbage collector frees
- * its memory, so it isn't used for more bytes than this.
+ * Maximum total size, in bytes, of the values that are written with a chained batch. For small
+ * values, a chained batch is ten times cheaper than an array of operations, but its memory is only
+ * freed by the garbage collector.
  */
 const CHAINED_BYTES_MAX = 64 * 1024
 
 /**
- * `abstract-level` copies the options for each operation, and adds these properties. If the copy lacks them, V8 makes
- * new hidden classes for each operation: 1 KB of garbage that only a full collection frees.
+ * Placeholder properties that keep the shape of the options object stable. `abstract-level` copies
+ * the options for each operation and then sets these properties. If the copy doesn't have them yet,
+ * V8 creates new hidden classes for every operation: 1 KB of garbage that only a full collection
+ * frees.
  */
 const OPERATION_SHAPE = {
   type: undefined,
@@ -20,7 +23,7 @@ const OPERATION_SHAPE = {
   valueEncoding: undefined,
 }
 
-/** Writes all operations or none. */
+/** Writes a batch of operations atomically. */
 export function writeBatch<T extends string | Uint8Array>(
   db: Level<T, T>,
   operations: AbstractBatchOperation<Level<T, T>, T, T>[],

@@ -1,4 +1,4 @@
-/** Finds a node in the same ways as the commands do. */
+/** Locates and connects to a node in the same way as the CLI does. */
 import {
   type AbortOptions,
   DpsError,
@@ -20,38 +20,60 @@ import { dataDirOf, loadSettings } from '../config/index.js'
 
 const CONNECT_TIMEOUT_MS = 60_000
 
-/** Options of {@link connect} for any node. */
+/** Options of {@link connect} that apply to both local and remote nodes. */
 export interface ConnectOptions extends AbortOptions, Pick<ApiClientInit, 'onStale'> {
-  /** How long to wait for the node's first answer. Like `signal`, it doesn't limit later calls. @default 60_000 */
+  /**
+   * How long to wait for the node's first response. Like `signal`, it does not apply to later
+   * calls.
+   * @default 60_000
+   */
   timeoutMs?: number | undefined
 }
 
-/** The node that runs on this machine, or the cluster of which this machine is a device. */
+/**
+ * Options for connecting to the node on this machine or, if this machine is a device, to its
+ * cluster.
+ */
 export interface LocalNodeOptions extends ConnectOptions {
-  /** The data directory. It may be relative, or begin with `~`. @default DPS_PATH, else ~/.dps */
+  /**
+   * Path of the data directory. It may be relative or start with `~`.
+   * @default DPS_PATH, else ~/.dps
+   */
   dataDir?: string | undefined
 }
 
-/** A node on any machine. `dps-node token create` prints these values there. */
+/**
+ * Options for connecting to a node on any machine. Run `dps-node token create` on that machine to
+ * get these values.
+ */
 export interface RemoteNodeOptions extends ConnectOptions {
-  /** Without a path, like `https://192.168.1.5:4180`. */
+  /** Base URL of the node, without a path, such as `https://192.168.1.5:4180`. */
   url: string
   token: string
-  /** The SHA-256 of the cluster's certificate authority in hexadecimal, or the path of a PEM file. @default those that Node.js trusts */
+  /**
+   * Certificate authority to trust: either the SHA-256 of the cluster's CA in hexadecimal, or the
+   * path of a PEM file.
+   * @default the authorities that Node.js trusts
+   */
   ca?: string | undefined
-  /** The node's `api.shared_key`, in place of a certificate. */
+  /** The node's `api.shared_key`, used instead of a certificate. */
   sharedKey?: string | undefined
 }
 
 /**
- * Connects to a node that runs, and checks that it answers. Call `close` on the client at the end.
+ * Connects to a running node and checks that it responds. Call `close` on the client when you are
+ * done.
  *
- * With neither `url` nor `dataDir`, the environment decides, as for commands: `DPS_NODE` with `DPS_TOKEN`, `DPS_CA` and
- * `DPS_SHARED_KEY`, else `DPS_PATH`. The token in a node's data directory lasts until the node stops: then connect again.
+ * If neither `url` nor `dataDir` is given, the node is taken from the environment, as in the CLI:
+ * `DPS_NODE` with `DPS_TOKEN`, `DPS_CA` and `DPS_SHARED_KEY`, or else `DPS_PATH`. The token in a
+ * node's data directory is only valid until the node stops, so reconnect after a restart.
  *
- * @throws UNAVAILABLE with the reason NODE_NOT_RUNNING or NODE_UNREACHABLE, UNAUTHENTICATED if the token is refused or the
- * certificate is not trusted, INVALID_ARGUMENT for a malformed `url`, or if only one of `url` and `token` is given,
- * FAILED_PRECONDITION if a newer program has used the device's data directory, DEADLINE_EXCEEDED if the node is silent
+ * @throws UNAVAILABLE with the reason NODE_NOT_RUNNING or NODE_UNREACHABLE if the node cannot be
+ *   reached
+ * @throws UNAUTHENTICATED if the token is rejected or the certificate is not trusted
+ * @throws INVALID_ARGUMENT if `url` is malformed, or only one of `url` and `token` is given
+ * @throws FAILED_PRECONDITION if a newer version has used the device's data directory
+ * @throws DEADLINE_EXCEEDED if the node does not respond in time
  */
 export async function connect(
   options: LocalNodeOptions | RemoteNodeOptions = {},
@@ -114,7 +136,7 @@ async function remote({
 async function local({ onStale, ...options }: LocalNodeOptions): Promise<ApiClient> {
   const dataDir = dataDirOf(options)
   if (isDevice(dataDir)) {
-    // The link writes the device's list of nodes.
+    // Check the format first, because the link writes the device's node list to the data directory.
     refuseNewerData(dataDir, checkDataFormat(dataDir))
     const { DeviceLink } = await import('../device/index.js')
     const { bootstrap: addrs, mdns } = (await loadSettings({ dataDir })).network

@@ -1,8 +1,10 @@
 /**
- * Reads and saves files of this machine, for commands and the library.
+ * Reads and saves local files for the CLI and the library.
  *
- * Goals: a saved file appears whole or not at all. The bytes that are read belong to one version of a file.
- * Non-goals: listing folders (ingest).
+ * Goals: a saved file appears atomically, and all bytes that are read belong to a single version of
+ * the file.
+ *
+ * Non-goals: listing folders, which the `ingest` module does.
  */
 export * from './local-writer.js'
 export { openFiles } from './procfs.js'

@@ -1,6 +1,7 @@
 /**
- * The one way in which commands and the library save files, folders and symlinks on this machine. A file gets its final name only when it
- * is written, nothing is written through a symlink, and everything is on the disk before a command says "saved".
+ * The single code path through which the CLI and the library save local files, folders and
+ * symlinks. A file gets its final name only after it is completely written, nothing is written
+ * through a symlink, and everything is durable before a command reports "saved".
  */
 
 import { randomBytes } from 'node:crypto'
@@ -12,25 +13,37 @@ import { DpsError, renamePathSync, syncFolder, toDpsError, withPath } from '../b
 import { localPath, nameOfBytes } from '../content/index.js'
 import { type FetchedSymlink, staysInside } from './symlinks.js'
 
-/** Attributes of a file in the namespace. */
+/** Permission bits and modification time of a file in the namespace. */
 export interface FileAttributes {
   mode: number
   mtimeNs: bigint
 }
 
-/** The modes of new files and folders until they get their own, which may be private. */
+/**
+ * Owner-only modes that new folders and files have until their real mode, which may be private, is
+ * applied.
+ */
 export const NEW_FOLDER_MODE = 0o700
 export const NEW_FILE_MODE = 0o600
 
-/** Without set-id and sticky bits, which only the owner of this machine should set. */
+/**
+ * Mask of the mode bits that are restored. It excludes the set-id and sticky bits, which only the
+ * owner of this machine should set.
+ */
 const PERMISSIONS = 0o777
-/** A file system writes files together if they wait together. Each one keeps a descriptor open. */
+/**
+ * Maximum number of concurrent fsync calls. File systems batch concurrent syncs, but each one keeps
+ * a file descriptor open.
+ */
 const SYNCS_AT_ONCE = 64
 
-/** Paths are lists of names below `root`. Call {@link finish} or {@link abandon} at the end. */
+/**
+ * Durably saves files, folders and symlinks below `root`. Paths are given as lists of names
+ * relative to `root`. Call {@link finish} or {@link abandon} when done.
+ */
 export class LocalWriter {
   readonly #root: string
-  /** Children before their parents. */
+  /** Folders that {@link finish} must complete, children before their parents. */
   readonly #folders: {
     path: string
     attributes?: FileAttributes | undefined
@@ -38,7 +51,7 @@ export class LocalWriter {
   }[] = []
   /** The folders in which this writer has created or replaced an entry. */
   readonly #changed = new Set<string>()
-  /** The oldest first. */
+  /** Background fsync calls, oldest first. */
   readonly #syncs: Promise<void>[] = []
   #syncFailure: { error: unknown } | undefined
 
@@ -46,14 +59,19 @@ export class LocalWriter {
     this.#root = root
   }
 
+  /** Returns the local path for a list of names below the root. */
   pathOf(names: readonly string[]): string {
     return join(this.#root, ...names)
   }
 
   /**
-   * @param isPrivate true if the folder gets its own mode later
-   * @returns whether the folder is new
-   * @throws ALREADY_EXISTS if something else has its name. Also a symlink to a folder, because it may lead anywhere
+   * Creates a folder unless it already exists.
+   *
+   * @param isPrivate creates the folder with owner-only access, because its real mode is applied
+   *   later
+   * @returns whether the folder was created
+   * @throws ALREADY_EXISTS if something else has this name. That includes a symlink to a folder,
+   *   because it could point anywhere
    */
   async makeFolder(
     names: readonly string[],
@@ -68,25 +86,33 @@ export class LocalWriter {
     return true
   }
 
-  /** Notes a folder for {@link finish}. With attributes, call it after its subfolders: they are set last, because new entries change the time. */
+  /**
+   * Registers a folder for {@link finish} to sync. If you pass attributes, register its subfolders
+   * first. Attributes are applied last, because adding entries changes a folder's modification
+   * time.
+   */
   endFolder(names: readonly string[], attributes?: FileAttributes): void {
     this.#folders.push({ path: this.pathOf(names), attributes })
   }
 
-  /** Like {@link endFolder}, for a folder that existed before. It is synced only if this writer changes its entries. */
+  /**
+   * Registers a folder that already existed, like {@link endFolder}. The folder is synced only if
+   * this writer changes its entries.
+   */
   endExistingFolder(names: readonly string[]): void {
     this.#folders.push({ path: this.pathOf(names), onlyIfChanged: true })
   }
 
   /**
-   * Keeps an existing file that has the right bytes, and corrects its attributes if they differ.
+   * Keeps an existing file that already has the right content, and corrects its attributes if they
+   * differ.
    *
-   * @param stats of the file, which {@link mayKeep} has accepted
+   * @param stats the file's stats, which must have passed {@link mayKeep}
    */
   async keep(names: readonly string[], stats: Stats, attributes?: FileAttributes): Promise<void> {
     if (attributes === undefined || hasAttributes(stats, attributes)) return
     const path = this.pathOf(names)
-    // Opened first, because the new mode may forbid it.
+    // Open the file first, because the new mode may not allow opening it.
     const file = openSync(localPath(path), 'r')
     try {
       restoreAttributes(path, attributes)
@@ -96,12 +122,13 @@ export class LocalWriter {
   }
 
   /**
-   * Gives a completely written file its attributes and its name. A file that has this name is replaced, but only
-   * after the new one is on the disk.
+   * Applies the attributes to a completely written file and renames it to its final name. An
+   * existing file with that name is replaced, but only after the new file is durable.
    *
-   * @param written its path now, in the same folder. It may be the final one
-   * @param syncsFirst also a new file gets its name only after it is on the disk. Commit many such files at once
-   * @param beforeRename runs right before each attempt to rename, and may throw to prevent it
+   * @param written the file's current path, in the same folder. It may already be the final path
+   * @param syncsFirst syncs the file before the rename even if it replaces nothing. Commit many
+   *   such files concurrently
+   * @param beforeRename runs immediately before each rename attempt, and may throw to prevent it
    */
   async commit(
     written: string,
@@ -113,7 +140,7 @@ export class LocalWriter {
     }: { attributes?: FileAttributes | undefined; syncsFirst?: boolean; beforeRename?(): void },
   ): Promise<void> {
     const path = this.pathOf(names)
-    // Opened first, because the new mode may forbid it.
+    // Open the file first, because the new mode may not allow opening it.
     const file = openSync(localPath(written), 'r+')
     try {
       if (attributes !== undefined) restoreAttributes(written, attributes)
@@ -132,9 +159,10 @@ export class LocalWriter {
   }
 
   /**
-   * Make symlinks after all files. It replaces a file or symlink only with `replaces`.
+   * Creates a symlink. Call this only after all files have been written. An existing file or
+   * symlink is replaced only if `replaces` is set.
    *
-   * @returns why the symlink was not made; undefined if it was
+   * @returns the reason why the symlink was not created, or undefined on success
    */
   async makeLink(
     link: FetchedSymlink,
@@ -159,7 +187,10 @@ export class LocalWriter {
     }
   }
 
-  /** Gives the folders their attributes, and waits until everything is on the disk. @throws if a file could not be written */
+  /**
+   * Applies the folders' attributes and waits until everything is durable.
+   * @throws if a file could not be written
+   */
   async finish(): Promise<void> {
     for (const { path, attributes, onlyIfChanged } of this.#folders.splice(0)) {
       if (onlyIfChanged && !this.#changed.has(path)) continue
@@ -170,7 +201,7 @@ export class LocalWriter {
     if (this.#syncFailure !== undefined) throw this.#syncFailure.error
   }
 
-  /** Waits until all files are closed. */
+  /** Waits until all files are closed, without completing the folders or reporting sync errors. */
   async abandon(): Promise<void> {
     await Promise.all(this.#syncs.splice(0))
   }
@@ -184,11 +215,12 @@ export class LocalWriter {
 }
 
 /**
- * Saves one file. It appears completely or not at all.
+ * Saves a single file atomically, so that it appears either completely or not at all.
  *
- * @param options.temporary the path for `write`. If it is given, the caller deletes the file after a failure
+ * @param options.temporary the temporary path to pass to `write`. If it is given, the caller must
+ *   delete that file after a failure
  * @param write creates the file at the given path
- * @throws ALREADY_EXISTS if `path` exists by then, unless `force` is set
+ * @throws ALREADY_EXISTS if `path` exists at the time of the rename, unless `force` is set
  */
 export async function saveFile(
   path: string,
@@ -212,13 +244,15 @@ export async function saveFile(
   }
 }
 
+/** Returns the `lstat` result for a path, or undefined if nothing exists there. */
 export function statOf(path: string): Stats | undefined {
   return lstatSync(localPath(path), { throwIfNoEntry: false })
 }
 
 /**
- * Whether an existing entry could stay in the place of a new file, if it has the same bytes. Its attributes can't be
- * corrected if it has another owner, or if that would also change other hard links, such as those of a backup.
+ * Checks whether an existing entry can be kept instead of a new file, provided that its content is
+ * the same. It cannot be kept if its attributes need correcting and it either has another owner or
+ * has other hard links, such as those of a backup, which would change too.
  */
 export function mayKeep(stats: Stats, sizeBytes: number, attributes?: FileAttributes): boolean {
   if (!stats.isFile() || stats.size !== sizeBytes) return false
@@ -227,7 +261,10 @@ export function mayKeep(stats: Stats, sizeBytes: number, attributes?: FileAttrib
   return stats.nlink === 1 && (user === 0 || stats.uid === user)
 }
 
-/** Times are set as floating point numbers, so they may be off by a microsecond. Windows has no modes to compare. */
+/**
+ * Checks whether a file already has these attributes. Times are set as floating point numbers, so
+ * they may be off by a microsecond. On Windows, only the write permission is compared.
+ */
 function hasAttributes(stats: Stats, { mode, mtimeNs }: FileAttributes): boolean {
   const compared = process.platform === 'win32' ? 0o200 : 0o7777
   return (
@@ -241,18 +278,22 @@ async function hasTarget(path: string, target: string): Promise<boolean> {
   return nameOfBytes(bytes).replaceAll(sep, '/') === target
 }
 
+/** Returns the ALREADY_EXISTS error for a name that is taken by another entry. */
 export function inTheWay(): DpsError {
   return new DpsError('ALREADY_EXISTS', 'something else with this name is in the way')
 }
 
-/** Some file systems can't sync. They answer EINVAL or ENOTSUP. */
+/** Calls fsync, and ignores the EINVAL or ENOTSUP of file systems that do not support it. */
 async function syncFile(file: number): Promise<void> {
   await promisify(fsync)(file).catch((error) => {
     if (error.code !== 'EINVAL' && !isUnsupported(error)) throw error
   })
 }
 
-/** Some file systems, such as FAT, have no permissions. That is no error, because the bytes matter more. */
+/**
+ * Sets a file's mode and modification time. Errors from file systems without permissions, such as
+ * FAT, are ignored because the content matters more.
+ */
 function restoreAttributes(path: string, { mode, mtimeNs }: FileAttributes): void {
   const ifSupported = (call: () => void) => {
     try {
@@ -268,15 +309,22 @@ function restoreAttributes(path: string, { mode, mtimeNs }: FileAttributes): voi
   ifSupported(() => utimesSync(localPath(path), time, time))
 }
 
-/** Whether the file system, or the system, refuses this kind of call. */
+/**
+ * Checks whether an error means that the file system or the operating system does not permit or
+ * support the call.
+ */
 function isUnsupported(error: unknown): boolean {
   const { code = '', syscall } = error as NodeJS.ErrnoException
   return syscall !== undefined && ['EPERM', 'ENOTSUP', 'ENOSYS'].includes(code)
 }
 
-/** Returns a unique name in the folder of `path`. After a crash, leftovers are recognised by their ending. */
+/**
+ * Returns a unique temporary path in the same folder as `path`. Its `.dps-part` suffix identifies
+ * leftovers after a crash.
+ */
 export function temporaryBeside(path: string, tag = randomBytes(6).toString('hex')): string {
-  // Shortened to leave room for the tag, because most file systems allow 255 bytes.
+  // Truncate the name to leave space for the tag, because most file systems limit names to 255
+  // bytes.
   const stem = Buffer.from(basename(path))
     .subarray(0, 200)
     .toString()
@@ -284,7 +332,10 @@ export function temporaryBeside(path: string, tag = randomBytes(6).toString('hex
   return join(dirname(path), `.${stem}.${tag}.dps-part`)
 }
 
-/** Gives errors of the local file system exit code 1. In an answer of the node, their codes have others. */
+/**
+ * Converts a local file system error into a DpsError with exit code 1, and returns other errors
+ * unchanged. The same error codes map to other exit codes when they come from the node.
+ */
 export function localError(path: string, error: unknown): unknown {
   if (!(error instanceof Error) || !('syscall' in error)) return error
   const { code, message } = toDpsError(error)

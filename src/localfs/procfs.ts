@@ -1,22 +1,29 @@
-/** What Linux tells about open files; see proc(5). Other systems have no `/proc`, and tell nothing. */
+/**
+ * Finds open files through Linux's `/proc`; see proc(5). On other systems, no file is ever reported
+ * as open.
+ */
 import { lstatSync, readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs'
 import { basename } from 'node:path'
 
-/** A line of `maps` for a mapped file: its inode and path. The second matches only shared and writable mappings. */
+/**
+ * Matches a line of `/proc/PID/maps` for a mapped file, and captures its inode and path.
+ * `WRITABLE_MAP` matches only shared, writable mappings.
+ */
 const ANY_MAP = /^\S+ \S+ \S+ \S+ (\d+) +(\/.*)$/gm
 const WRITABLE_MAP = /^\S+ .w.s \S+ \S+ (\d+) +(\/.*)$/gm
 
 /**
- * Finds the files that are open or mapped in the processes that this user may inspect. Name and inode identify a file,
- * because a program in a container has another path to it.
+ * Finds the files that are open or mapped in the processes that this user may inspect, and returns
+ * a predicate for them. Files are identified by name and inode, because a program in a container
+ * sees them under a different path.
  *
- * @param options.forWriting leaves out those that are only read
+ * @param options.forWriting excludes files that are only open for reading
  */
 export function openFiles({
   forWriting = false,
 } = {}): (name: string, inode: number | bigint) => boolean {
   const mapped = new Set<string>()
-  /** By the name of their file. They are looked at only when needed. */
+  /** Paths of the descriptors in `/proc`, keyed by file name. They are inspected only on demand. */
   const descriptors = new Map<string, string[]>()
   for (const pid of ifVisible(() => readdirSync('/proc')) ?? []) {
     const fds = /^\d+$/.test(pid) ? ifVisible(() => readdirSync(`/proc/${pid}/fd`)) : undefined
@@ -30,13 +37,13 @@ export function openFiles({
     for (const [, inode, path] of maps.matchAll(forWriting ? WRITABLE_MAP : ANY_MAP))
       mapped.add(`${Number(inode)} ${basename(path!)}`)
   }
-  // The mode of the link is that of the descriptor.
+  // The mode of the link reflects the access mode of the descriptor.
   const refersTo = (link: string, inode: number) =>
     ifVisible(
       () => (!forWriting || (lstatSync(link).mode & 0o200) !== 0) && inodeOf(link) === inode,
     )
   return (name, id) => {
-    // As a bigint, Node.js returns an inode number with the highest bit set as a negative value.
+    // In bigint mode, Node.js returns a negative inode number if its highest bit is set.
     const inode = typeof id === 'bigint' ? Number(BigInt.asUintN(64, id)) : id
     return (
       mapped.has(`${inode} ${name}`) ||
@@ -45,13 +52,19 @@ export function openFiles({
   }
 }
 
-/** `stat` hangs on a dead network drive, but Linux before 5.14 has no other way. */
+/**
+ * Returns the inode number of an open descriptor, from `fdinfo` if possible. The fallback, `stat`,
+ * hangs on an unreachable network drive, but Linux before 5.14 offers nothing else.
+ */
 function inodeOf(link: string): number {
   const info = readFileSync(link.replace('/fd/', '/fdinfo/'), 'utf8')
   return Number(/^ino:\s*(\d+)$/m.exec(info)?.[1] ?? statSync(link).ino)
 }
 
-/** Undefined if the process has ended or is another user's, or if this is not Linux. */
+/**
+ * Runs a read of `/proc`. Returns undefined if the process has exited or belongs to another user,
+ * or if this is not Linux.
+ */
 function ifVisible<T>(read: () => T): T | undefined {
   try {
     return process.platform === 'linux' ? read() : undefined

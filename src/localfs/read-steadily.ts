@@ -1,4 +1,4 @@
-/** Reads a local file for one attempt of its upload. */
+/** Reads a consistent version of a local file for one upload attempt. */
 import { createHash } from 'node:crypto'
 import { type FileHandle, open } from 'node:fs/promises'
 import { DpsError } from '../base/index.js'
@@ -7,10 +7,10 @@ import { localPath, readableName } from '../content/index.js'
 const PIECE_BYTES = 1024 * 1024
 
 /**
- * Yields the bytes that a file has had at one moment. If it changes while it is read, it is read again for comparison. So
- * it may grow.
+ * Yields the content that a file had at a single point in time. If the file changes during the
+ * read, the same range is read again and compared, so a file that is only appended to is accepted.
  *
- * @throws FAILED_PRECONDITION after the last piece, if the pieces may be from different versions
+ * @throws FAILED_PRECONDITION after the last piece, if the pieces may come from different versions
  */
 export async function* readSteadily(path: string): AsyncGenerator<Uint8Array> {
   const file = await open(localPath(path), 'r')
@@ -40,7 +40,10 @@ async function stampOf(file: FileHandle): Promise<string> {
   return `${size} ${mtimeNs} ${ctimeNs}`
 }
 
-/** Ends at the first read that finds the end of the file. */
+/**
+ * Yields up to `bytesMax` bytes of a file, and stops at the first read that hits the end of the
+ * file.
+ */
 async function* piecesOf(file: FileHandle, bytesMax: number): AsyncGenerator<Uint8Array> {
   for (let offset = 0; offset < bytesMax; ) {
     const piece = Buffer.allocUnsafe(Math.min(PIECE_BYTES, bytesMax - offset))

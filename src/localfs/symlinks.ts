@@ -1,25 +1,27 @@
 /**
- * Decides which symlinks of a fetched folder may be created: those that can't lead out of the folder, even if
- * other links in it are created, replaced or removed later.
+ * Decides which symlinks in a downloaded folder are safe to create. A link is safe if it cannot
+ * point outside the folder, even if other links in the folder are later created, replaced or
+ * removed.
  */
 import { lstat, readlink } from 'node:fs/promises'
 import { join } from 'node:path'
 
 export interface FetchedSymlink {
-  /** Names from the output folder to the link, the link's own name last. */
+  /** Path components from the output folder to the link, ending with the link's own name. */
   path: readonly string[]
   target: string
 }
 
-// Linux follows at most 40 links in a path. With more, the path can't be opened at all.
+// Linux follows at most 40 links in a path. A path with more cannot be opened at all.
 const HOPS_MAX = 40
 
 /**
- * Returns where a link leads, as names from the output folder. Undefined if that may be outside.
+ * Returns a link's target as path components relative to the output folder, or undefined if the
+ * target may be outside that folder.
  *
- * ".." is accepted only at the beginning of a target. There it means the folders above the link, which are no
- * links themselves. After another name, its meaning depends on that name, and a second `get --force` could
- * replace this folder by a link. rsync has the same rule.
+ * ".." is accepted only at the start of a target, where it refers to the link's parent folders,
+ * which are not links themselves. After another name, its meaning depends on that name, and a
+ * second `get --force` could replace that folder with a link. rsync applies the same rule.
  */
 export function targetInside(
   { path, target }: FetchedSymlink,
@@ -35,8 +37,9 @@ export function targetInside(
 }
 
 /**
- * Whether a link stays inside `root`, considering the files that are on the disk. A link that the user created
- * may lead anywhere, and a fetched link must not lead through it.
+ * Checks whether a link resolves to a path inside `root`, taking existing symlinks on disk into
+ * account. A link that the user created may point anywhere, so a downloaded link must not escape
+ * through it.
  */
 export async function staysInside(root: string, link: FetchedSymlink): Promise<boolean> {
   let todo = targetInside(link)
@@ -60,7 +63,10 @@ export async function staysInside(root: string, link: FetchedSymlink): Promise<b
   return todo !== undefined
 }
 
-/** Splits a relative target into names. Undefined if the target is absolute or not a path. */
+/**
+ * Splits a relative link target into path components. Returns undefined if the target is absolute
+ * or is not a valid path.
+ */
 function componentsOf(target: string, platform: NodeJS.Platform): string[] | undefined {
   if (target === '' || target.includes('\0')) return undefined
   const path = platform === 'win32' ? target.replaceAll('\\', '/') : target

@@ -1,8 +1,10 @@
 /**
- * The folder of a protected disk. `member/` is the data directory of its member. `machine/` has the marker that names
- * the machine, and copies of the host's identity and settings, from which a fresh installation becomes that host again.
+ * Manages the folder on a protected disk. `member/` is the data directory of the disk's member.
+ * `machine/` holds the marker that identifies the machine, and copies of the host's identity and
+ * settings, from which a fresh installation can be restored as that host.
  *
- * Once a disk is added, only its own process touches the folder, so that a hung disk blocks no thread of the host.
+ * Once a disk has been added, only its own process accesses the folder, so that a hung disk cannot
+ * block any of the host's threads.
  */
 import type { Dirent } from 'node:fs'
 import { mkdir, readdir, readFile, rm, stat } from 'node:fs/promises'
@@ -11,16 +13,21 @@ import { DpsError, delay, MirroredFile, shellWord, writeFileDurably } from '../b
 import { loadIdentity } from '../network/index.js'
 import { PROBE_FOLDER, probeFileSystem } from '../store/index.js'
 
-/** The files of the host's data directory that each disk keeps a copy of. */
+/** Files in the host's data directory that are copied to every protected disk. */
 export const HOST_FILES = ['identity.key', 'identity.key.copy', 'config.toml', 'config.toml.copy']
 const OWN_NAMES = ['member', 'machine']
 const MARKER = 'machine.json'
 const CHECK_MS = 2_000
 
+/** Returns the data directory of the member that runs on a protected disk. */
 export function memberDirOf(folder: string): string {
   return join(folder, 'member')
 }
 
+/**
+ * Returns the subfolder of a protected disk that holds the marker and the copies of the host's
+ * files.
+ */
 export function machineDirOf(folder: string): string {
   return join(folder, 'machine')
 }
@@ -32,16 +39,21 @@ function markerOf(folder: string): MirroredFile<string> {
   })
 }
 
-/** Returns the peer id of the host to which a folder belongs, or undefined if it is not a protected disk. */
+/**
+ * Returns the peer id of the host that a folder belongs to, or undefined if the folder is not a
+ * protected disk.
+ */
 export async function machineOfFolder(folder: string): Promise<string | undefined> {
   return (await markerOf(folder).read()).value
 }
 
 /**
- * Checks that a folder can become a protected disk of a machine. It may be one already.
+ * Checks that a folder can become, or already is, a protected disk of the given machine.
  *
- * @param hasChunks true for a disk from `disk add`, whose files stay until they have moved
- * @throws NOT_FOUND if it is missing, FAILED_PRECONDITION if it has other files or belongs to another machine
+ * @param hasChunks true for a disk that was added with `disk add`, whose existing files stay until
+ *   they have been migrated
+ * @throws NOT_FOUND if the folder does not exist
+ * @throws FAILED_PRECONDITION if it contains other files or belongs to another machine
  */
 export async function checkFolder(folder: string, machine: string, hasChunks: boolean) {
   const names = await readdir(folder).catch((cause: NodeJS.ErrnoException) => {
@@ -74,10 +86,12 @@ export async function checkFolder(folder: string, machine: string, hasChunks: bo
 }
 
 /**
- * Checks that no two folders have the same member, as after `cp -a`. Two voters with one identity could lose changes.
+ * Checks that no two folders contain the same member, as they would after `cp -a`. Two voters with
+ * the same identity could lose committed changes.
  *
- * @param running the folders of the members that run, by peer id. They are not read, because their disks may hang
- * @throws FAILED_PRECONDITION
+ * @param running folders of the running members, keyed by peer id. They are not read, because their
+ *   disks may hang
+ * @throws FAILED_PRECONDITION if one folder is a clone of another
  */
 export async function checkNoClones(
   folders: readonly string[],
@@ -102,12 +116,15 @@ export async function checkNoClones(
   }
 }
 
-/** Whether `member/` or `machine/` has only what an interrupted {@link markFolder} or {@link eraseFolder} leaves. */
+/**
+ * Checks whether `member/` or `machine/` contains only leftovers of an interrupted
+ * {@link markFolder} or {@link eraseFolder}.
+ */
 async function isLeftOver(folder: string, name: string): Promise<boolean> {
   const options = { recursive: true, withFileTypes: true } as const
   const entries = await readdir(join(folder, name), options).catch(() => undefined)
   const ownFiles = name === 'machine' ? [...HOST_FILES, MARKER] : []
-  // Without the suffixes of a checksummed copy and of a temporary file.
+  // Strips the suffixes of checksummed copies and temporary files.
   const baseOf = (file: string) => file.replace(/(\.copy)?(\.\d+\.new)?$/, '')
   const isOwn = (entry: Dirent) =>
     entry.isDirectory() ||
@@ -115,11 +132,16 @@ async function isLeftOver(folder: string, name: string): Promise<boolean> {
   return entries?.every(isOwn) ?? false
 }
 
-/** @throws FAILED_PRECONDITION if the folder's file system can't hold databases, or keep the cluster's keys from other users */
+/**
+ * Checks that a folder's file system is suitable for a protected disk.
+ * @throws FAILED_PRECONDITION if it cannot hold databases, or cannot hide the cluster's keys from
+ *   other users
+ */
 export async function checkFileSystem(folder: string): Promise<void> {
   const { exposure } = await probeFileSystem(folder)
   if (exposure !== undefined) throw exposure
-  // On Windows, the mode says nothing, and other drives are open to all users by default.
+  // On Windows, the mode is meaningless, and additional drives are accessible to all users by
+  // default.
   if (process.platform !== 'win32') return
   const message = `${folder} can't keep a folder private, so other users could read the keys of the drive`
   throw new DpsError('FAILED_PRECONDITION', message, {
@@ -127,7 +149,10 @@ export async function checkFileSystem(folder: string): Promise<void> {
   })
 }
 
-/** Makes a folder that has passed {@link checkFolder} a protected disk. Idempotent. */
+/**
+ * Marks a folder as a protected disk of the given machine. The folder must have passed
+ * {@link checkFolder}. Idempotent.
+ */
 export async function markFolder(folder: string, machine: string): Promise<void> {
   if ((await machineOfFolder(folder)) === machine) return
   // A member whose disk was unmounted may have left empty folders in the mount point.
@@ -136,16 +161,18 @@ export async function markFolder(folder: string, machine: string): Promise<void>
   await markerOf(folder).write(`${JSON.stringify({ machine })}\n`)
 }
 
-/** Deletes the files of a protected disk, the marker last. */
+/** Deletes all files of a protected disk. The marker is deleted last. */
 export async function eraseFolder(folder: string): Promise<void> {
   for (const name of OWN_NAMES) await rm(join(folder, name), { recursive: true, force: true })
 }
 
 /**
- * Runs in the process of a disk member. Checks that the disk is there, and copies the host's files to it.
+ * Checks that a member's disk is present, then keeps monitoring it and copying the host's files to
+ * it. Runs in the disk member's process.
  *
- * @returns `gone`, which resolves when the disk was unmounted, emptied or replaced. The process must then end at once,
- * because its open databases would go on acknowledging writes that no later start finds
+ * @returns `gone`, which resolves when the disk has been unmounted, emptied or replaced. The
+ *   process must then exit immediately, because its open databases would keep acknowledging writes
+ *   that are missing after a restart
  * @throws NOT_FOUND if the folder is not a disk of this machine
  */
 export async function watchOwnDisk(
@@ -164,7 +191,7 @@ export async function watchOwnDisk(
       if (bytes?.length && !copy?.equals(bytes)) await writeFileDurably(target, bytes)
     }
   }
-  // A full disk must not keep its member from serving files.
+  // A full disk must not prevent its member from serving files.
   await copyHostFiles().catch(() => {})
   const watch = async () => {
     do {
@@ -175,6 +202,7 @@ export async function watchOwnDisk(
   return { gone: watch() }
 }
 
+/** Returns the NOT_FOUND error for a protected disk that is not mounted or has been replaced. */
 export function missingDisk(folder: string): DpsError {
   return new DpsError('NOT_FOUND', `the disk of ${folder} is missing`, {
     hint: `mount it again. If it has failed, mount a new one there, and run: dps-node disk add ${shellWord(folder)}`,

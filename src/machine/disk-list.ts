@@ -1,4 +1,7 @@
-/** The file `disks.json.protected` in the host's data directory, which lists its protected disks. */
+/**
+ * Reads and writes `disks.json.protected`, the file in the host's data directory that lists its
+ * protected disks.
+ */
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { DpsError, FEATURE_LEVEL, MirroredFile, writeFileDurably } from '../base/index.js'
@@ -8,25 +11,37 @@ import { checkNoClones, HOST_FILES, machineDirOf, machineOfFolder } from './disk
 export interface ProtectedDisk {
   /** The absolute path of the folder. */
   path: string
-  /** 0: limited only by the disk. */
+  /** Maximum number of bytes to store on the disk. 0 means that only the disk's size limits it. */
   capacityBytes: number
-  /** Part of the member's name. */
+  /** Sequence number of the disk, used in its member's name. */
   number: number
-  /** The member that last ran on the disk, and its TCP port. Other machines remember that port. */
+  /**
+   * Peer id and TCP port of the member that last ran on the disk. The port is saved because other
+   * machines remember it.
+   */
   peerId?: string | undefined
   port?: number | undefined
 }
 
 export interface DiskListContent {
   disks: ProtectedDisk[]
-  /** True from a change of the disks until the host's role and the default policy fit them. */
+  /**
+   * Set when the disks change, and cleared once the host's role and the default policy match them.
+   */
   needsLayout?: boolean
-  /** The default policy that the last layout has chosen, as `needed/shards`. Any other one is a person's choice, and stays. */
+  /**
+   * The default policy that was last chosen automatically, as `needed/shards`. Any other policy was
+   * chosen by the user and is left unchanged.
+   */
   scheme?: string
-  /** Set until a fresh host has joined the cluster of its disks. With `force`, it may give up the missing voters. */
+  /**
+   * Set until a freshly restored host has joined the cluster on its disks. With `force`, the host
+   * may abandon missing voters.
+   */
   restore?: { force: boolean } | undefined
 }
 
+/** Returns the mirrored file that lists the protected disks of a data directory. */
 export function diskListOf(dataDir: string): MirroredFile<DiskListContent> {
   return new MirroredFile(DataDir.pathsOf(dataDir).protectedDisks, (bytes) => {
     const content: DiskListContent = JSON.parse(bytes.toString())
@@ -34,17 +49,20 @@ export function diskListOf(dataDir: string): MirroredFile<DiskListContent> {
   })
 }
 
+/** Replaces the list of protected disks in a data directory. */
 export function saveDiskList(dataDir: string, content: DiskListContent): Promise<void> {
   return diskListOf(dataDir).write(`${JSON.stringify(content, undefined, 2)}\n`)
 }
 
 /**
- * Checks that folders are the protected disks of one machine, without changing anything.
+ * Checks that the folders are protected disks of a single machine, without changing anything.
  *
- * @returns a function that gives a data directory the identity and settings of that machine's host, and lists the disks
- * in it. The directory must have no drive. Its next start joins the cluster of the disks
- * @throws NOT_FOUND if a folder is not a protected disk, INVALID_ARGUMENT if they belong to different machines,
- * DATA_LOSS if none has the host's identity
+ * @returns a function that writes the host's identity and settings, and the list of disks, to a
+ *   data directory. That directory must not contain a drive. On its next start, the node joins the
+ *   cluster on the disks
+ * @throws NOT_FOUND if a folder is not a protected disk
+ * @throws INVALID_ARGUMENT if the folders belong to different machines
+ * @throws DATA_LOSS if none of them contains the host's identity
  */
 export async function prepareRestore(
   folders: readonly string[],

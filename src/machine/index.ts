@@ -1,8 +1,11 @@
 /**
- * Lets one machine survive the loss of any one disk, by running one member of the cluster for each disk.
+ * Lets a single machine survive the loss of any one disk, by running one cluster member per disk.
  *
- * Goals: people see one node with several disks. A missing or hung disk never blocks the others.
- * Non-goals: any redundancy of its own; copies, erasure coding, healing and votes are those of the cluster.
+ * Goals: the user sees one node with several disks. A missing or hung disk never blocks the others.
+ *
+ * Non-goals: a separate redundancy mechanism. Replication, erasure coding, healing and voting are
+ * all done by the cluster.
+ *
  * See docs/internals/machines.md.
  */
 export { memberDirOf, missingDisk, watchOwnDisk } from './disk-folder.js'

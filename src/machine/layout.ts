@@ -1,29 +1,35 @@
-/** Chooses how a machine stores files on its disks. Pure. */
+/** Chooses how a machine spreads files over its disks, without any I/O. */
 import { type Scheme, usableBytes } from '../placement/index.js'
 
 export interface MachineLayout {
-  /** False if the disk with the data directory only votes. */
+  /** Whether the disk with the data directory stores files. If false, the host only votes. */
   hostStores: boolean
   scheme: Scheme
-  /** The size of the files that fit. */
+  /** Total size, in bytes, of the files that fit with this layout. */
   usableBytes: number
 }
 
 const TWO_COPIES: Scheme = { needed: 1, shards: 2 }
 const TWO_PLUS_ONE: Scheme = { needed: 2, shards: 3 }
-/** All that a layout chooses from. */
+/** The redundancy schemes that a layout can choose from. */
 export const SCHEMES = [TWO_PLUS_ONE, TWO_COPIES]
 
-/** The host's disk stores files only if that gives at least this factor more room. */
+/**
+ * Minimum factor by which the host's disk must increase the usable capacity for files to be stored
+ * on it.
+ */
 const HOST_GAIN_MIN = 1.25
 
 /**
- * Chooses 2+1 from three disks on, unless their sizes differ so much that two copies leave more room. The host's disk
- * stores files if it is one of only two, or adds much room. A small system disk is left to the system.
+ * Chooses the redundancy scheme and the host's role. With three or more disks it picks 2+1, unless
+ * their sizes differ so much that two copies give more usable capacity. The host's disk stores
+ * files if it is one of only two disks or adds significant capacity, so a small system disk is left
+ * alone.
  *
- * @param hostBytes the space for files on the host's disk; 0 if it must store nothing
- * @param diskBytes the same for each protected disk
- * @param filesBytes the size of the drive's files. The host keeps storing if they would be cramped without it
+ * @param hostBytes space available for files on the host's disk, or 0 if it must not store any
+ * @param diskBytes space available for files on each protected disk
+ * @param filesBytes total size of the drive's files. The host keeps storing files if space would be
+ *   tight without it
  */
 export function layoutOf(
   hostBytes: number,

@@ -1,10 +1,13 @@
-/** Keeps the process of one disk member running. */
+/** Supervises the process of one disk member. */
 import type { ChildProcess } from 'node:child_process'
 import { DpsError, type ErrorCode, toDpsError } from '../base/index.js'
 import { ApiClient } from '../client/index.js'
 import type { Log } from '../observability/index.js'
 
-/** What a member's process sends to its host: either that it has started, or why it ends. */
+/**
+ * IPC message from a member's process to its host, which reports either that the member is ready or
+ * why it is exiting.
+ */
 export type MemberMessage =
   | {
       ready: {
@@ -18,31 +21,46 @@ export type MemberMessage =
 
 export interface RunningMember {
   peerId: string
-  /** Multiaddrs with the peer id. */
+  /** The member's multiaddrs, including its peer id. */
   addrs: readonly string[]
-  /** The physical drives below its folder. Empty if they are not known. */
+  /** The physical drives that back the member's folder. Empty if they are unknown. */
   drives: readonly string[]
   client: ApiClient
 }
 
 export interface MemberProcessComponents {
-  /** Starts the process with an IPC channel, and sends it its settings. It stops when the channel is closed. */
+  /**
+   * Starts the process with an IPC channel and sends it its settings. The process stops when the
+   * channel closes.
+   */
   spawn(): ChildProcess
-  /** Called when the member has started, or has ended. */
+  /** Called when the member has become ready or has exited. */
   onChange(): void
   log: Log
 }
 
 const RETRY_MS_MIN = 1_000
-/** Each attempt starts a process, so a disk that stays away is not tried more often. */
+/**
+ * Maximum delay between restarts. Each attempt spawns a process, so a disk that remains missing is
+ * retried no more often than this.
+ */
 const RETRY_MS_MAX = 30_000
-/** A process that takes longer to stop is killed. One that hangs on its disk may not end even then. */
+/**
+ * Time after which a stopping process is killed. A process that is blocked on its disk may not exit
+ * even then.
+ */
 const STOP_MS = 20_000
 
+/**
+ * Runs the process of one disk member, and restarts it with exponential backoff whenever it exits.
+ */
 export class MemberProcess {
-  /** Set while the member runs. */
+  /** Connection details of the member while it is running, otherwise undefined. */
   running: RunningMember | undefined
-  /** Why the last process has ended. Undefined while the first one starts, and while one runs. */
+  /**
+   * Reason why the last process exited. Undefined during the first start and while the member is
+   * running.
+   */
   failure: DpsError | undefined
   readonly #components: MemberProcessComponents
   #child: ChildProcess | undefined
@@ -54,7 +72,10 @@ export class MemberProcess {
     this.#components = components
   }
 
-  /** Starts a process now, unless one exists. A process that ends is started again until {@link stop}. */
+  /**
+   * Starts the process unless one already exists. The process is restarted whenever it exits, until
+   * {@link stop} is called.
+   */
   start(): void {
     if (this.#child !== undefined || this.#isStopped) return
     clearTimeout(this.#timer)
@@ -96,7 +117,7 @@ export class MemberProcess {
     )
   }
 
-  /** Resolves when the process has ended, or was killed. */
+  /** Stops the process. Resolves when it has exited, or has been killed after a timeout. */
   async stop(): Promise<void> {
     this.#isStopped = true
     clearTimeout(this.#timer)

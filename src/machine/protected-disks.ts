@@ -1,15 +1,25 @@
 /**
- * The protected disks of this machine: it runs their members, and adds, replaces and retires them.
+ * Manages the protected disks of this machine: runs a cluster member for each one, and adds,
+ * replaces and retires disks.
  *
- * Commands only mark a folder and change the list of disks. One worker then compares the list with the cluster's state,
- * and takes the next missing step, so a crash at any point is harmless:
+ * Each member runs in its own process, so a hung disk blocks neither the host nor the other disks.
+ * Redundancy comes from the cluster's normal replication and erasure coding. This file only chooses
+ * the default policy and the host's role to match the disks.
  *
- * 1. A host that still has chunks in a listed folder (from `disk add`) is drained first. No copy is placed on it while
- *    it shares a physical disk with a member.
- * 2. Each running member joins the host's cluster. That also brings it back after `cluster recover`.
- * 3. The default policy is set to fit the disks.
- * 4. The drained host gives up those folders, and gets its role.
- * 5. Members whose disks were replaced are removed.
+ * Adding a disk only marks its folder and updates the list of disks. A single worker then
+ * reconciles the cluster's state with that list by taking the next missing step, so a crash at any
+ * point is harmless:
+ *
+ * - A host that still has chunks in a listed folder (from `disk add`) is drained first. No copy is
+ *   placed on it while it shares a physical disk with a member.
+ * - Each running member joins the host's cluster. This also brings it back after `cluster recover`.
+ * - The default policy is set to match the disks, unless the user has chosen another policy or
+ *   other machines share it.
+ * - The drained host releases those folders and is given its role.
+ * - Members whose disks were replaced are removed, unless they hold the only copy of a file.
+ *
+ * A retired disk is erased only after its member has been drained and removed. A disk that is not
+ * working is dropped from the list but never erased.
  */
 import type { ChildProcess } from 'node:child_process'
 import { relative, resolve } from 'node:path'
@@ -72,12 +82,15 @@ export interface ProtectedDisksComponents {
   cluster: Pick<Cluster, 'brief' | 'invite' | 'endInvitation' | 'join' | 'remove' | 'metadata'>
   members: Pick<ClusterMembers, 'records' | 'onChange'>
   reports: Pick<NodeReports, 'of'>
-  /** The host's own disks. */
+  /** The disks that the host itself stores chunks on. */
   disks: Pick<Disks, 'list' | 'retire'>
   drains: Pick<Drains, 'drain' | 'undrain'>
   collector: Pick<Collector, 'collect'>
   overview: Pick<ExtentOverview, 'index'>
-  /** Undefined if this node has no network or can't start processes. Its disk members then don't run. */
+  /**
+   * Spawns and connects the disk members. Undefined if this node has no network or cannot start
+   * processes, in which case its disk members do not run.
+   */
   runtime:
     | {
         spawn(disk: ProtectedDisk): ChildProcess
@@ -88,13 +101,19 @@ export interface ProtectedDisksComponents {
   log: Log
 }
 
-/** The start of the host waits this long for its members. Slower ones follow while it runs. */
+/**
+ * How long the host waits for its disk members at startup. Slower members come up in the
+ * background.
+ */
 const START_MS = 15_000
-/** A command waits this long for a new member. */
+/** How long a command waits for a new member to join. */
 const JOIN_MS = 120_000
 const CALL_MS = 5_000
 const STEP_MS = 2_000
-/** Interval at which a converting host frees the chunks that have moved. */
+/**
+ * Interval at which the host frees migrated chunks while its disks are being converted to protected
+ * disks.
+ */
 const CONVERT_MS = 5_000
 const RETRY_MS_MAX = 60_000
 const POLL_MS = 100
@@ -107,26 +126,33 @@ const NO_SPACE = {
   hoursOn: 0,
 }
 
+/**
+ * Runs a cluster member for each protected disk of this machine, and keeps the cluster's state in
+ * line with the list of disks.
+ */
 export class ProtectedDisks {
-  /** Runs the members. It starts before the parts that need a quorum, and stops after them. */
+  /**
+   * Lifecycle part that runs the member processes. It starts before the parts that need a quorum,
+   * and stops after them.
+   */
   readonly processes: Part
-  /** Takes the steps that are listed above. */
+  /** Background worker that takes the reconciliation steps described in the file header. */
   readonly worker: PacedWorker
   readonly #components: ProtectedDisksComponents
   readonly #peerId: string
   readonly #dataDir: string
   readonly #log: Log
-  /** By the path of the folder. */
+  /** Member processes, keyed by folder path. */
   readonly #processes = new Map<string, MemberProcess>()
   readonly #introduced = new WeakSet<RunningMember>()
   readonly #refusals = new WeakMap<RunningMember, { clusterId: string; error: DpsError }>()
   readonly #commands = new SerialQueue()
   readonly #saving = new SerialQueue()
   #list: DiskListContent = { disks: [] }
-  /** The disk that is being retired. The layout already leaves it out. */
+  /** The disk that is being retired. It is already excluded from the layout. */
   #retiring: ProtectedDisk | undefined
   #hostDrives: readonly string[] = []
-  /** The error of the worker's last step. */
+  /** The error from the worker's last step, if that step failed. */
   #failure: DpsError | undefined
 
   constructor(components: ProtectedDisksComponents, init: { peerId: string; dataDir: string }) {
@@ -164,7 +190,7 @@ export class ProtectedDisks {
     return this.#list.disks.length + this.#records().length > 0
   }
 
-  /** True until a restored host has joined the cluster of its disks. */
+  /** Whether this host was restored from its disks and has not joined their cluster yet. */
   get isRestoring(): boolean {
     return this.#list.restore !== undefined
   }
@@ -172,7 +198,7 @@ export class ProtectedDisks {
   async #start(): Promise<void> {
     const file = diskListOf(this.#dataDir)
     const { value, isCorrupt, repair } = await file.read()
-    // The disks' own markers are enough to list them again.
+    // The markers on the disks are enough to rebuild the list.
     if (isCorrupt)
       this.#log.error(`${file.path} is corrupt; add each disk again: dps-node disk add DIR`)
     const warning = await repair()
@@ -221,16 +247,19 @@ export class ProtectedDisks {
     return this.#processes.get(path)?.running
   }
 
-  /** The members of this machine that no listed disk has, because theirs was replaced or not restored. */
+  /**
+   * Returns this machine's members that match no listed disk, because their disk was replaced or
+   * was not restored.
+   */
   #unlisted(): NodeRecord[] {
     return this.#records().filter(({ peerId }) =>
       this.#list.disks.every((disk) => disk.peerId !== peerId),
     )
   }
 
-  // ---- What people see
+  // ---- Status
 
-  /** Lists all disks of the machine, the host's own first. */
+  /** Lists all disks of the machine, starting with the host's own disks. */
   async list(options: AbortOptions = {}): Promise<DiskInfo[]> {
     const own = await this.#components.disks.list(options)
     const listed = this.#list.disks.map((disk) => {
@@ -278,13 +307,19 @@ export class ProtectedDisks {
     return new DpsError('UNAVAILABLE', `the disk of ${path} is damaged or doesn't answer`, { hint })
   }
 
-  /** The listed disks that don't work and have no member, so that no alert of the cluster would name them. */
+  /**
+   * Returns the listed disks that are not working and have no cluster member, which the cluster's
+   * alerts would therefore miss.
+   */
   withoutMember(): DiskInfo[] {
     const failed = this.#list.disks.filter((disk) => !this.#recordOf(disk) && this.#problemOf(disk))
     return failed.map((disk) => this.#infoOf(disk))
   }
 
-  /** Says why disks can't be used, or don't protect each other. */
+  /**
+   * Returns an error for each disk that is unusable or shares a physical disk with another, and for
+   * a persistent failure of the worker.
+   */
   problems(): DpsError[] {
     const { disks } = this.#list
     const problems = disks.flatMap((disk) => this.#problemOf(disk) ?? [])
@@ -301,7 +336,7 @@ export class ProtectedDisks {
       if (other !== undefined) problems.push(sameDrive(disk.path, other))
       for (const drive of drives) used.set(drive, disk.path)
     }
-    // Others pass by themselves, or follow from a problem that is reported anyway.
+    // The omitted errors are either transient or caused by a problem that is already reported.
     const isLasting = !['UNAVAILABLE', 'DEADLINE_EXCEEDED', undefined].includes(this.#failure?.code)
     return isLasting ? [...problems, this.#failure!] : problems
   }
@@ -309,14 +344,15 @@ export class ProtectedDisks {
   // ---- Commands
 
   /**
-   * Protects these folders, and the disks that `disk add` has added. A folder whose disk was lost gets a new member.
-   * Resolves when the members have joined.
+   * Turns the given folders, and any disks added with `disk add`, into protected disks. A folder
+   * whose disk was lost gets a new member. Resolves when the members have joined.
    *
-   * @param options.capacityBytes limits each of the given folders
-   * @returns a sentence that says how files are stored
-   * @throws FAILED_PRECONDITION if a folder is not empty, can't be private, or shares a physical disk with another one;
-   * RESOURCE_EXHAUSTED if the files would not fit; UNAVAILABLE without a quorum. Nothing has changed then
-   * @throws DEADLINE_EXCEEDED if a member is slow to join. The worker continues
+   * @param options.capacityBytes capacity limit for each of the given folders
+   * @returns a sentence that describes how files are now stored
+   * @throws FAILED_PRECONDITION if a folder is not empty, cannot be made private, or shares a
+   *   physical disk with another folder; RESOURCE_EXHAUSTED if the files would not fit; UNAVAILABLE
+   *   without a quorum. In these cases nothing has changed
+   * @throws DEADLINE_EXCEEDED if a member is slow to join. The worker keeps trying
    */
   protect(
     folders: readonly string[],
@@ -326,7 +362,7 @@ export class ProtectedDisks {
       const added = await this.#plan(folders, capacityBytes, options)
       for (const { path } of added) await markFolder(path, this.#peerId)
       const kept = this.#list.disks.filter(({ path }) => added.every((disk) => disk.path !== path))
-      // The first layout replaces the policy with which every drive begins.
+      // The first layout may replace the built-in default policy.
       const first = !this.isActive && {
         scheme: this.#list.scheme ?? schemeText(builtInPolicy(DEFAULT_POLICY)!),
       }
@@ -352,13 +388,13 @@ export class ProtectedDisks {
         await delay(POLL_MS, options)
       }
       await this.#forgetMoved()
-      // So that the next write already has the new policy.
+      // Apply the policy now, so that the next write already uses it.
       await this.#applyPolicy(options)
       return await this.#describe(options)
     })
   }
 
-  /** Checks all that {@link protect} needs. Returns the disks to list. */
+  /** Checks all preconditions of {@link protect}, and returns the disks to add to the list. */
   async #plan(folders: readonly string[], capacityBytes: number, options: AbortOptions) {
     await this.#checkNode(options)
     const own = (await this.#components.disks.list(options)).filter((disk) => !this.#isListed(disk))
@@ -406,7 +442,7 @@ export class ProtectedDisks {
       const number = Math.max(0, ...[...this.#list.disks, ...added].map((each) => each.number)) + 1
       added.push({ path, capacityBytes: limit, number })
     }
-    // A host that is drained stores nothing until the conversion has ended.
+    // A draining host stores nothing until the conversion is complete.
     const hostBytes = hostDisks.reduce((sum, disk) => sum + roomOf(disk), 0)
     if (this.#list.disks.length === 0) {
       this.#checkRoom(layoutOf(hostBytes, diskBytes))
@@ -442,7 +478,10 @@ export class ProtectedDisks {
     })
   }
 
-  /** With other machines, the files need not fit on this one. */
+  /**
+   * Checks that the drive's files fit into the layout. The check passes if the cluster has other
+   * machines, because the files then need not all fit on this one.
+   */
   #checkRoom({ usableBytes }: MachineLayout): void {
     const { members } = this.#components
     const filesBytes = this.#filesBytes()
@@ -470,7 +509,7 @@ export class ProtectedDisks {
     return how + host + two
   }
 
-  /** Whether a path or an id names a protected disk. */
+  /** Checks whether `name` is the path or the id of a protected disk. */
   has(name: string): boolean {
     return this.#find(name) !== undefined
   }
@@ -490,12 +529,13 @@ export class ProtectedDisks {
   }
 
   /**
-   * Moves the files of a protected disk to the others, and erases it. A disk that doesn't work is given up instead, and
-   * stays as it is. Yields the bytes that have moved.
+   * Moves a protected disk's files to the other disks, and then erases it. A disk that is not
+   * working is removed without being drained or erased. Yields the number of bytes moved so far.
    *
-   * @param name a name that {@link has} accepts
-   * @throws RESOURCE_EXHAUSTED if the other disks have too little room, FAILED_PRECONDITION during a conversion or another
-   * retirement, UNAVAILABLE without a quorum
+   * @param name a path or id that {@link has} accepts
+   * @throws RESOURCE_EXHAUSTED if the other disks do not have enough free space
+   * @throws FAILED_PRECONDITION during a conversion or another retirement
+   * @throws UNAVAILABLE without a quorum
    */
   async *retire(name: string, options: AbortOptions = {}): AsyncGenerator<RetireProgress> {
     const { cluster, runtime } = this.#components
@@ -505,7 +545,7 @@ export class ProtectedDisks {
     const isWorking = disk !== undefined && this.#problemOf(disk) === undefined
     const isMember =
       !(disk && this.#hasMoved(disk)) && this.#records().some((record) => record.peerId === peerId)
-    // Only a member can prove that the others have its files.
+    // Only for a cluster member can we verify that the other disks have all of its files.
     const isBusy = isWorking && (!isMember || (await this.#legacyDisks(options)).length > 0)
     if (this.#retiring !== undefined || isBusy) {
       throw new DpsError('FAILED_PRECONDITION', 'the disks are still being set up or changed', {
@@ -534,7 +574,7 @@ export class ProtectedDisks {
     yield { path, movedBytes, isEmpty: true }
   }
 
-  /** Takes a disk off the list, and stops its process. Changes nothing on the disk. */
+  /** Removes a disk from the list and stops its process, without changing anything on the disk. */
   async #forget(disk: ProtectedDisk | undefined): Promise<void> {
     await this.#save({ disks: this.#list.disks.filter((each) => each !== disk), needsLayout: true })
     if (disk === undefined) return
@@ -542,7 +582,10 @@ export class ProtectedDisks {
     this.#processes.delete(disk.path)
   }
 
-  /** Whether a disk's member runs in another folder now, because the disk is mounted there. */
+  /**
+   * Checks whether a disk's member now runs in another folder, because the disk has been mounted
+   * there.
+   */
   #hasMoved(disk: ProtectedDisk): boolean {
     const { running, failure } = this.#processes.get(disk.path) ?? {}
     if (running !== undefined || failure === undefined || disk.peerId === undefined) return false
@@ -553,7 +596,10 @@ export class ProtectedDisks {
     for (const disk of this.#list.disks) if (this.#hasMoved(disk)) await this.#forget(disk)
   }
 
-  /** Drains a member. If that ends early, the worker takes it into use again. */
+  /**
+   * Drains a member and yields the number of bytes moved so far. If the drain is interrupted, the
+   * worker puts the member back into service.
+   */
   async *#empty(peerId: string, options: AbortOptions): AsyncGenerator<number> {
     this.#checkRoom(await this.#layout(options))
     await this.#save({ needsLayout: true })
@@ -599,7 +645,10 @@ export class ProtectedDisks {
     return undefined
   }
 
-  /** Connects new processes to the host and to each other, because the state may have their former addresses. */
+  /**
+   * Connects newly started members to the host and to each other, because the replicated state may
+   * still have their old addresses.
+   */
   async #introduce({ signal }: AbortOptions): Promise<void> {
     const call = { ...(signal && { signal }), timeoutMs: CALL_MS }
     const all = this.#list.disks.flatMap((disk) => this.#runningOn(disk) ?? [])
@@ -609,7 +658,7 @@ export class ProtectedDisks {
       if (member === undefined || this.#introduced.has(member)) continue
       const addr = member.addrs.find((each) => each.startsWith('/ip4/127.')) ?? member.addrs[0]!
       const others = all.filter((other) => other !== member)
-      // One that fails finds the member later, by its record.
+      // If a connection fails, that peer later finds the member through its node record.
       await Promise.allSettled([
         this.#components.runtime!.connect(addr, call),
         ...others.map(({ client }) => client.node.swarmConnect({ addr }, call)),
@@ -633,14 +682,15 @@ export class ProtectedDisks {
       await rejoin({ cluster, peerId: this.#peerId, members, force }, options)
     }
     if (this.#records().length === 0) return STEP_MS
-    // The former list is lost. A policy that a layout could have chosen is taken for such a choice.
+    // The previous disk list is lost, so assume that a policy which a layout could have chosen was
+    // chosen automatically.
     const scheme = schemeText(policiesOf(await cluster.metadata.read(options))(DEFAULT_POLICY))
     const isOfLayout = SCHEMES.some((each) => schemeText(each) === scheme)
     await this.#save({ restore: undefined, ...(isOfLayout && { scheme }) })
     return 0
   }
 
-  /** Makes the member of a disk join the host's cluster, unless it is in there. */
+  /** Makes a disk's member join the host's cluster, unless it has already joined. */
   async #join(disk: ProtectedDisk, options: AbortOptions): Promise<void> {
     const { cluster } = this.#components
     const member = this.#runningOn(disk)
@@ -680,19 +730,29 @@ export class ProtectedDisks {
     }
   }
 
-  /** Why the host's cluster has refused the member of a disk. It would refuse again, so that is not tried. */
+  /**
+   * Returns the error with which the host's cluster rejected a disk's member, if any. The join is
+   * not retried, because it would be rejected again.
+   */
   #refusalOf(disk: ProtectedDisk): DpsError | undefined {
     const member = this.#runningOn(disk)
     const refusal = member && this.#refusals.get(member)
     return refusal?.clusterId === this.#components.cluster.brief().id ? refusal.error : undefined
   }
 
-  /** The disks from `disk add` that the host still uses, although they have a member now. */
+  /**
+   * Returns the disks added with `disk add` that the host still uses directly, although they now
+   * have their own member.
+   */
   async #legacyDisks(options: AbortOptions): Promise<DiskInfo[]> {
     return (await this.#components.disks.list(options)).filter((disk) => this.#isListed(disk))
   }
 
-  /** Frees what has moved, and gives up the folders once the host holds no files. @returns whether that is done */
+  /**
+   * Frees the chunks that have been migrated, and releases the legacy folders once the host no
+   * longer holds any files.
+   * @returns whether the conversion is complete
+   */
   async #convert(legacy: readonly DiskInfo[], options: AbortOptions): Promise<boolean> {
     const { cluster, collector, disks } = this.#components
     const isDrained = !(await holdsExtents(
@@ -702,7 +762,7 @@ export class ProtectedDisks {
     ))
     for await (const _ of collector.collect(options));
     if (!isDrained) return false
-    // What is left belongs to this node alone, such as its pins, and moves to the data directory.
+    // The remaining data, such as pins, belongs only to this node and moves to the data directory.
     for (const { path } of legacy)
       for await (const _ of disks.retire(path, { ...options, mustBeOpen: true }));
     return true
@@ -714,7 +774,7 @@ export class ProtectedDisks {
     const sizes = this.#list.disks
       .filter((disk) => disk !== this.#retiring)
       .map((disk) => roomOf(all.find(({ path }) => path === disk.path)!))
-    // A disk that is missing now is expected back.
+    // Assume that a disk which is currently missing will come back.
     const diskBytes = sizes.map((bytes) => bytes || Math.max(...sizes))
     return layoutOf(
       own.reduce((sum, disk) => sum + roomOf(disk), 0),
@@ -723,13 +783,19 @@ export class ProtectedDisks {
     )
   }
 
-  /** The size of the drive's files, with versions and trash. Undefined until the state was read. */
+  /**
+   * Returns the total size of the drive's files, including earlier versions and trash, or undefined
+   * until the state has been loaded.
+   */
   #filesBytes(): number | undefined {
     const groups = this.#components.overview.index?.groups()
     return groups?.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
   }
 
-  /** Sets the default policy, unless other machines share it, or a person has chosen another one. */
+  /**
+   * Sets the default policy to match the disks, unless other machines share the policy or the user
+   * has chosen a different one.
+   */
   async #applyPolicy(options: AbortOptions): Promise<void> {
     const { cluster, members } = this.#components
     const now = policiesOf(await cluster.metadata.read(options))(DEFAULT_POLICY)
@@ -762,7 +828,10 @@ export class ProtectedDisks {
     await cluster.metadata.execute({ type: 'drainNode', peerId, incarnation, draining }, options)
   }
 
-  /** Removes the members in whose folders another one runs now, unless files can't be read without them. */
+  /**
+   * Removes members whose folder is now used by a new member, unless some files would become
+   * unreadable without them.
+   */
   async #removeReplaced(options: AbortOptions): Promise<void> {
     for (const { peerId, diskPath, state } of this.#unlisted()) {
       const successor = this.#list.disks.find(({ path }) => path === diskPath)
@@ -786,7 +855,7 @@ function schemeText({ needed, shards }: { needed: number; shards: number }): str
   return `${needed}/${shards}`
 }
 
-/** The space that files can have on a disk. */
+/** Returns the total space, used and free, that is available for files on a disk. */
 function roomOf({ usedBytes, leftBytes }: DiskInfo): number {
   return usedBytes + leftBytes
 }

@@ -1,4 +1,4 @@
-/** Lets a fresh host join the cluster that its disks still have. */
+/** Lets a freshly installed host rejoin the cluster that still exists on its disks. */
 import { type AbortOptions, DpsError, toDpsError } from '../base/index.js'
 import type { ClusterStatusResponse } from '../contract/index.js'
 import type { Cluster } from '../metadata/index.js'
@@ -6,20 +6,22 @@ import type { RunningMember } from './member-process.js'
 
 export interface RejoinInput {
   cluster: Pick<Cluster, 'join'>
-  /** The peer id of the host, which the former host had too. */
+  /** Peer id of the host, which is the same as that of the host it replaces. */
   peerId: string
   members: readonly RunningMember[]
-  /** Whether changes that only missing voters have may be given up. */
+  /** Whether to discard changes that only the missing voters have. */
   force: boolean
 }
 
 const INVITATION_MS = 5 * 60_000
 
 /**
- * Joins through a disk member that has a leader. If the disks are no majority, it first recovers the cluster on one of
- * them. That loses nothing if the former host is the only voter that is missing, because every majority included a disk.
+ * Joins the cluster through a disk member that has a leader. If the disks do not form a quorum, the
+ * cluster is first recovered on one of them. This loses nothing if the old host is the only missing
+ * voter, because every quorum included a disk.
  *
- * @throws UNAVAILABLE while the members elect a leader, FAILED_PRECONDITION if other voters are missing too
+ * @throws UNAVAILABLE while the members are electing a leader
+ * @throws FAILED_PRECONDITION if other voters are missing too
  */
 export async function rejoin(input: RejoinInput, options: AbortOptions): Promise<void> {
   const { cluster, peerId, members, force } = input
@@ -35,7 +37,8 @@ export async function rejoin(input: RejoinInput, options: AbortOptions): Promise
     const present = [peerId, ...members.map((each) => each.peerId)]
     let refusal: unknown
     for (const member of candidates) {
-      // It refuses if the others can elect a leader, or if one of them has a more complete log.
+      // The member refuses if the others can elect a leader, or if one of them has a more complete
+      // log.
       const isBest = await member.client.cluster.recover({ force: false }, options).then(
         () => true,
         (error) => {
@@ -61,7 +64,10 @@ export async function rejoin(input: RejoinInput, options: AbortOptions): Promise
   }
 }
 
-/** A disk that has never joined leads an empty cluster of its own. */
+/**
+ * Checks whether a disk member has ever joined a machine's cluster. A member that has not joined is
+ * the leader of its own empty cluster.
+ */
 function hasJoined({ members, peerId }: ClusterStatusResponse): boolean {
   return members.some((each) => each.peerId === peerId && each.machine !== '')
 }

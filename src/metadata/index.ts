@@ -1,11 +1,23 @@
 /**
- * The state that the members of a cluster agree on.
+ * The replicated state that the members of a cluster agree on: the namespace, the placement of file
+ * data, members, users, locks, vaults and history. This file only re-exports the module's public
+ * API.
  *
- * Goals: one table lists every command that can change the state, and each command is a pure function that
- * gives the same result on every replica. A retried command applies once. Reads are linearizable unless the
- * caller asks for a stale one. Any member accepts any command.
+ * The state is a replicated state machine on top of Raft, with these guarantees:
  *
- * Non-goals: how the members reach agreement (see raft), and where the bytes of files are (see write and read).
+ * - Only commands change the state, and a single table lists all of them.
+ * - Each command is a pure function of the state and its log entry, so all replicas compute the
+ *   same result.
+ * - A retried command is applied only once.
+ * - Reads are linearizable unless the caller asks for a stale read.
+ * - Any member accepts any command, so callers don't need to know which member is the leader.
+ *
+ * The subfolders are layered. `machine/` is the generic state machine, the folders above it up to
+ * `commands/` define records and commands, and the remaining ones use the state through the client.
+ * `docs/internals/modules.md` lists them in order.
+ *
+ * This module does not implement consensus (see raft) and does not transfer file data (see write
+ * and read).
  *
  * @example
  * const { session } = await metadata.execute({ type: 'openSession' })

@@ -1,4 +1,6 @@
-/** Follows the changes of the cluster, and tells the kernel what it must forget. */
+/**
+ * Follows the cluster's change feed and invalidates the affected entries in the kernel's caches.
+ */
 import { delay } from '../base/index.js'
 import type { EntryChange, FeedPosition } from '../contract/index.js'
 import { type Inode, isPlacedSince } from './inodes.js'
@@ -8,6 +10,10 @@ import type { Tree } from './tree.js'
 
 const RETRY_MS = 250
 
+/**
+ * Applies namespace changes to this mount's inode table, and sends the matching invalidation
+ * notices to the kernel.
+ */
 export class ChangeFollower {
   readonly #tree: Tree
   readonly #link: NodeLink
@@ -19,7 +25,10 @@ export class ChangeFollower {
     this.#notify = notify
   }
 
-  /** Runs until the link is stopped. */
+  /**
+   * Follows the change feed until the node link is stopped. Reconnects after errors, and resumes
+   * from the last position.
+   */
   async run(): Promise<void> {
     const { signal } = this.#link
     let since: FeedPosition | undefined
@@ -38,14 +47,18 @@ export class ChangeFollower {
           since = position
         }
       } catch {
-        // The node was stopped, or has left the cluster. The next attempt tells what was missed.
+        // The node has stopped or left the cluster. The next attempt reports the changes that were
+        // missed.
       }
       this.#tree.isFollowed = false
       await delay(RETRY_MS, { signal }).catch(() => {})
     }
   }
 
-  /** Programs may be using what was moved, and go on with it at its new place. So the folders on the way there must be known. */
+  /**
+   * Loads the folders on the path to the destination of a move. Programs may be using the moved
+   * entry, and they can only continue to do so if its new ancestors have inodes.
+   */
   async #lookUpTarget({ from, path, version }: EntryChange): Promise<void> {
     const { inode } = this.#find(from)
     const isUsed = inode !== undefined && (inode.opened > 0 || inode.facts.kind === 'directory')
@@ -56,10 +69,14 @@ export class ChangeFollower {
       for (const name of tree.namesBelow(path)?.slice(0, -1) ?? [])
         folder = tree.inodes.child(folder, name) ?? (await tree.load(folder, name))
     } catch {
-      // The folder has moved on meanwhile. The entry then counts as removed.
+      // The folder has been moved again in the meantime, so the entry is treated as removed.
     }
   }
 
+  /**
+   * Applies one change to the inode table, and invalidates what the kernel has cached about the
+   * entry and its folder.
+   */
   apply({ kind, path, from, version }: EntryChange): void {
     if (kind === 'moved') {
       this.#moved(from, path, version)
@@ -70,15 +87,15 @@ export class ChangeFollower {
       if (inode !== undefined) this.#changed(inode)
       return
     }
-    // This mount has made the change itself, or is making a newer one.
+    // This mount made the change itself, or is making a newer one.
     const isOwn =
       inode !== undefined && (inode.edited !== undefined || inode.facts.version >= version)
     if (kind !== 'removed' && isOwn) return
-    // The name was used again before this report arrived.
+    // The name was reused before this notification arrived.
     if (inode !== undefined && isPlacedSince(inode, version + 1)) return
     if (kind === 'changed') {
       if (inode !== undefined) this.#changed(inode)
-      // While programs have the file open, the path gets another inode.
+      // If programs have the file open, the path gets a new inode.
       if (inode?.opened === 0) return
       this.#notify({ kind: 'entry', parent: parent.node, name, expireOnly: true })
       return
@@ -98,10 +115,10 @@ export class ChangeFollower {
     const target = this.#find(to)
     for (const { parent } of [source, target]) if (parent !== undefined) this.#changed(parent)
     const { inode, parent } = source
-    // This mount has made the move itself, or has seen a later state.
+    // This mount made the move itself, or has already seen a later state.
     const isKnown = target.inode !== undefined && isPlacedSince(target.inode, version)
     if (target.parent !== undefined && !isKnown) {
-      // Unless this mount is making the move just now, and so knows both entries.
+      // If this mount is performing the move right now, it already knows both entries.
       if (this.#tree.moving.has(to)) return
       target.parent.isComplete = false
       if (target.inode !== undefined) this.#remove(target.inode)
@@ -117,7 +134,10 @@ export class ChangeFollower {
     this.#notify({ kind: 'entry', parent: parent.node, name: source.name, expireOnly: false })
   }
 
-  /** The kernel must ask again for the attributes of everything in it, because programs may still have these open. */
+  /**
+   * Detaches a removed inode. Also invalidates the attributes of all folders and open files in its
+   * subtree, because programs may still be using them.
+   */
   #remove(inode: Inode): void {
     const below = [inode]
     for (const each of below) {
@@ -146,7 +166,10 @@ export class ChangeFollower {
     this.#notify({ kind: 'inode', node: inode.node, onlyAttributes })
   }
 
-  /** After a gap in the changes, everything may be different. */
+  /**
+   * Invalidates all inodes except those of historical states. After a gap in the change feed,
+   * anything may have changed.
+   */
   #forgetAll(): void {
     for (const inode of this.#tree.inodes.values()) {
       if (inode.height > 0) continue

@@ -1,10 +1,10 @@
-/** Reads contents from the node, ahead of programs that read in order. */
+/** Reads file content from the node, with readahead for programs that read sequentially. */
 import { DpsError } from '../base/index.js'
 import type { ApiClient } from '../client/index.js'
 import type { NodeLink } from './node-link.js'
 import { SPAN_BYTES, type SpanCache, type SpanPieces } from './span-cache.js'
 
-/** Spans that one request reads ahead at most. */
+/** Maximum size of the readahead window, in spans. */
 const AHEAD_MAX = 64
 
 export interface ReadContent {
@@ -12,14 +12,17 @@ export interface ReadContent {
   sizeBytes: number
 }
 
-/** The position of one open file. */
+/** The readahead state of one open file. */
 export interface ReadPosition {
-  /** Where the next read begins if the program reads in order. */
+  /** Offset at which the next read starts if the program reads sequentially. */
   next: number
-  /** Spans to read ahead. Doubles with each read in order. */
+  /** Number of spans to read ahead. Doubles with each sequential read. */
   ahead: number
 }
 
+/**
+ * Serves reads of committed files from the span cache, and downloads missing spans from the node.
+ */
 export class ContentReader {
   readonly #link: NodeLink
   readonly #cache: SpanCache
@@ -28,11 +31,14 @@ export class ContentReader {
   constructor(link: NodeLink, cache: SpanCache) {
     this.#link = link
     this.#cache = cache
-    // In a small cache, spans that are read ahead would push each other out before they are used.
+    // In a small cache, prefetched spans would evict each other before they are used.
     this.#aheadMax = Math.max(1, Math.min(AHEAD_MAX, Math.floor(cache.spansMax / 4)))
   }
 
-  /** Returns the bytes as parts, or a promise if some of them are not in memory. */
+  /**
+   * Reads up to `size` bytes at `offset`, and updates `position`. Returns the buffers directly if
+   * all bytes are cached, or a promise otherwise.
+   */
   read(
     content: ReadContent,
     offset: number,
@@ -56,7 +62,8 @@ export class ContentReader {
     }
     this.#readAhead(content, last + 1, position)
     if (position.ahead === this.#aheadMax && size >= SPAN_BYTES) {
-      // The kernel has these spans in its own cache now. A large file would push all others out of this one.
+      // The kernel's page cache has these spans now. Drop them, or a large file would evict
+      // everything else from this cache.
       for (let index = first; (index + 1) * SPAN_BYTES <= end; index++) {
         this.#cache.delete(content.cid, index)
       }
@@ -65,7 +72,7 @@ export class ContentReader {
     return isWaiting ? Promise.all(wanted).then(cut) : cut(wanted as SpanPieces[])
   }
 
-  /** Keeps at least half of the window in memory or on its way. */
+  /** Prefetches spans so that at least half of the readahead window is cached or in flight. */
   #readAhead(content: ReadContent, next: number, position: ReadPosition): void {
     if (position.ahead < 4) return
     const half = next + Math.floor(position.ahead / 2)
@@ -75,7 +82,10 @@ export class ContentReader {
     if (index * SPAN_BYTES < content.sizeBytes) this.#fetch(content, index, index, position)
   }
 
-  /** Requests a span together with those behind it that are missing too. */
+  /**
+   * Downloads span `index` and the missing spans that directly follow it in one request. Returns a
+   * promise for the first span.
+   */
   #fetch(content: ReadContent, index: number, last: number, position: ReadPosition) {
     const { cid, sizeBytes } = content
     const spans = Math.ceil(sizeBytes / SPAN_BYTES)
@@ -117,7 +127,10 @@ export class ContentReader {
   }
 }
 
-/** @param offset from the start of the first span */
+/**
+ * Returns a byte range of consecutive spans as a list of buffers, without copying.
+ * @param offset relative to the start of the first span
+ */
 function rangeOf(spans: readonly SpanPieces[], offset: number, length: number): Buffer[] {
   const parts: Buffer[] = []
   let start = 0
@@ -143,7 +156,7 @@ function deferred(): Deferred {
   const promise = new Promise<SpanPieces>((resolve, reject) => {
     settle = { resolve, reject }
   })
-  // Nobody may wait for a span that was read ahead.
+  // A prefetched span may never be awaited, so its rejection must not count as unhandled.
   promise.catch(() => {})
   return { promise, ...settle! }
 }

@@ -1,30 +1,43 @@
-/** Reads requests from a mounted `/dev/fuse` and writes answers to it. */
+/** Reads requests from a mounted `/dev/fuse` and writes replies to it. */
 import { writeSync, writevSync } from 'node:fs'
 import { encodeHead, encodeNotice } from './protocol/answers.js'
 import { ERRNO, type ErrnoName } from './protocol/numbers.js'
 import { decodeRequest, type FuseRequest } from './protocol/request.js'
 import { readRequests } from './request-reader.js'
 
-/** Largest number of bytes in one `write` of the kernel. */
+/** Maximum size, in bytes, of the data in one `write` request from the kernel. */
 export const WRITE_BYTES_MAX = 1024 * 1024
-/** Room for the head and the fields of a request beside its data. */
+/** Buffer space, in bytes, for the header and fields of a request, in addition to its data. */
 const HEAD_ROOM_BYTES = 4096
-/** The kernel has far fewer open requests. */
+/**
+ * Maximum number of request IDs to fail after a takeover. The kernel has far fewer outstanding
+ * requests than this.
+ */
 const LOST_REQUESTS_MAX = 20_000
 
 export interface FuseDeviceInit {
-  /** Must be mounted already. */
+  /** File descriptor of `/dev/fuse`, which must already be mounted. */
   fd: number
-  /** A duplicate of `fd`. The reader closes it at the end, when late answers may still be written to `fd`. */
+  /**
+   * A duplicate of `fd` for reading. The reader closes it on shutdown, when late replies may still
+   * be written to `fd`.
+   */
   readFd: number
-  /** Called before each answer. */
+  /** Called before each reply is written. */
   beforeAnswer(): void
-  /** Called for each request. Data in the request is only valid until it returns. */
+  /** Called for each request. The request's data is only valid until this callback returns. */
   onRequest(request: FuseRequest): void
-  /** Called when the folder was unmounted, or with the error because of which no more requests can be read. */
+  /**
+   * Called when no more requests can be read: without an argument after an unmount, otherwise with
+   * the error.
+   */
   onEnd(error?: Error): void
 }
 
+/**
+ * The connection to the kernel for one mount. Decodes incoming FUSE requests and writes their
+ * replies.
+ */
 export class FuseDevice {
   readonly #init: FuseDeviceInit
   #mustGiveUp = false
@@ -34,8 +47,9 @@ export class FuseDevice {
   }
 
   /**
-   * Has the kernel send the requests again that an earlier server has read and never answered. Before Linux 6.9 it
-   * can't, so they fail with EIO when the first new request shows which numbers they have.
+   * Asks the kernel to resend the requests that a previous server read but never replied to.
+   * Kernels before Linux 6.9 can't resend, so those requests are failed with EIO as soon as the
+   * first new request reveals their range of IDs.
    */
   takeOver(): void {
     try {
@@ -52,6 +66,7 @@ export class FuseDevice {
     }
   }
 
+  /** Starts reading requests and passing them to `onRequest`. */
   start(): void {
     readRequests({
       fd: this.#init.readFd,
@@ -65,17 +80,22 @@ export class FuseDevice {
     })
   }
 
+  /** Replies to a request with success. `parts` are concatenated to form the body. */
   answer(request: Pick<FuseRequest, 'id' | 'isResent'>, ...parts: readonly Uint8Array[]): void {
     let bodyBytes = 0
     for (const part of parts) bodyBytes += part.byteLength
     this.#send([encodeHead(request, 0, bodyBytes), ...parts])
   }
 
+  /** Replies to a request with an errno. */
   fail(request: Pick<FuseRequest, 'id' | 'isResent'>, error: ErrnoName): void {
     this.#send([encodeHead(request, -ERRNO[error], 0)])
   }
 
-  /** An answer is complete in one write. Synchronous, because the kernel only copies the bytes. */
+  /**
+   * Sends a reply in a single write, as FUSE requires. The write is synchronous because the kernel
+   * only copies the bytes.
+   */
   #send(parts: Uint8Array[]): void {
     this.#init.beforeAnswer()
     try {
@@ -85,7 +105,7 @@ export class FuseDevice {
       else writeSync(this.#init.fd, Buffer.concat(parts))
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException
-      // The caller was killed, or the folder was unmounted. Nobody waits for the answer.
+      // The caller was killed or the folder was unmounted, so nobody is waiting for the reply.
       if (code !== 'ENOENT' && code !== 'ENODEV') throw error
     }
   }

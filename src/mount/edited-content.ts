@@ -1,6 +1,24 @@
 /**
- * A file that programs of this machine are changing. The node has its content; this keeps the latest writes until
- * they are worth a call.
+ * The write-back buffer of one file that is open for writing.
+ *
+ * The node holds the file's working content under a write handle, which all programs on this mount
+ * share. Forwarding each `write` from the kernel would cost one round trip per write, so writes are
+ * acknowledged immediately and buffered until they are worth a call. Several calls can be in
+ * flight, but never for overlapping ranges, because the later write must win. When the buffer is
+ * full, the writing program blocks (backpressure).
+ *
+ * Small files take two shortcuts. A new file may be "unsent": the node doesn't learn about it until
+ * it is closed, and then receives it in a batch (see new-files.ts). And a small file that was
+ * written sequentially stays in memory in full, so that the journal can keep it and `close` can
+ * return before the commit.
+ *
+ * Invariants:
+ * - Reads from the node, resizes and syncs flush the buffer first, so they see all earlier writes.
+ * - A failed write is sticky. The program has already been told that it succeeded, so all later
+ *   writes, flushes and syncs fail, and closing discards the uncommitted changes instead of
+ *   committing part of them.
+ * - `onProgress` reports where the latest changes are, so that after a crash the next server can
+ *   tell whether any were lost.
  */
 import { DpsError, freeMemory, nowNs, raceSignal, SerialQueue, toDpsError } from '../base/index.js'
 import type { ApiClient } from '../client/index.js'
@@ -8,15 +26,20 @@ import type { FileState, OpenedFile } from '../contract/index.js'
 import type { JournalWriting } from './journal.js'
 import { type CallAttempt, NODE_TIMEOUT_MS, type NodeLink } from './node-link.js'
 
-/** As much as the kernel writes at once. */
+/**
+ * Maximum size, in bytes, of the data in one call to the node. Matches the kernel's largest write.
+ */
 const CALL_BYTES_MAX = 1024 * 1024
-/** Writes are sent when they add up to this size. */
+/** Number of buffered bytes at which writes are sent to the node. */
 const SEND_BYTES = 512 * 1024
 const CALLS_AT_ONCE = 4
 const RANGES_MAX = 1000
-/** A program that writes faster than the node accepts waits at this limit. */
+/**
+ * Maximum number of buffered bytes. A program that writes faster than the node can accept blocks at
+ * this limit.
+ */
 const BUFFERED_BYTES_MAX = 4 * 1024 * 1024
-/** A file up to this size stays in memory as a whole, if it was written in order. */
+/** Maximum size, in bytes, of a sequentially written file that is kept in memory in full. */
 const WHOLE_BYTES_MAX = 1024 * 1024
 
 interface BufferedRange {
@@ -30,7 +53,7 @@ interface SentRange {
   data: Buffer
 }
 
-/** Nanoseconds since the epoch. */
+/** File attributes to apply with the next commit. `mtimeNs` is in nanoseconds since the epoch. */
 export interface GivenAttributes {
   mode?: number
   uid?: number
@@ -38,26 +61,36 @@ export interface GivenAttributes {
   mtimeNs?: bigint
 }
 
-/** A file that the node doesn't know yet. */
+/** A new file that has not been created on the node yet. */
 export interface UnsentFile {
-  /** Creates it and keeps it open, because it is large or something else is done with it than closing it. */
+  /**
+   * Creates the file on the node and leaves it open. Used when the file grows large, or needs any
+   * operation other than closing.
+   */
   open(): Promise<OpenedFile>
-  /** Resolves when the file is committed with this content. */
+  /** Creates the file with the given content, and resolves once it is committed. */
   save(data: Buffer, attributes: GivenAttributes): Promise<FileState>
 }
 
 export interface EditedContentEvents {
-  /** Receives what the node says about the file. */
+  /** Called with the file's state after each response from the node. */
   onState(state: FileState): void
-  /** Tells where the latest changes are. `handle` is that of the node, or negative if the node doesn't know the file yet. */
+  /**
+   * Called to report where the latest changes are stored. `handle` is the node's handle, or
+   * negative if the file does not exist on the node yet.
+   */
   onProgress(state: JournalWriting['state'] | 'ended', handle: number): void
 }
 
 export type EditClient = ApiClient['edit']
 
+/**
+ * A file that is open for writing on the node, together with the writes that have not been sent
+ * yet.
+ */
 export class EditedContent {
   #handle: number
-  /** Set until the node knows the file. */
+  /** Set until the file has been created on the node. */
   #unsent: UnsentFile | undefined
   #introducing: Promise<void> | undefined
   readonly #link: NodeLink
@@ -65,50 +98,78 @@ export class EditedContent {
   readonly #onProgress: EditedContentEvents['onProgress']
   #buffered: BufferedRange[] = []
   #bufferedBytes = 0
-  /** The end of the writes that the node may not have yet. */
+  /** End offset of the writes that the node may not have received yet. */
   #unsentEnd = 0
-  /** Set until all buffered ranges are sent. */
+  /** The running send loop. Set until all buffered ranges have been sent. */
   #sending: Promise<void> | undefined
-  /** The running calls of `#sending`, and the end of the last range in them. */
+  /**
+   * The in-flight calls of `#sending`. `#callsEnd` is the end offset of the last range that they
+   * carry.
+   */
   readonly #calls = new Set<Promise<void>>()
   #callsEnd = 0
   #syncing: Promise<void> | undefined
-  /** Number of syncs that have begun. */
+  /** Number of syncs started so far. */
   #syncs = 0
   #failure: unknown
-  /** The whole content, while it is small and was written in order from an empty file. */
+  /**
+   * The entire content, as long as the file is small and has been written sequentially from empty.
+   */
   #whole: { pieces: Buffer[]; sizeBytes: number } | undefined
-  /** How much of it the journal has. Undefined: nothing. */
+  /**
+   * Number of bytes of `#whole` that are in the journal, or undefined if the journal doesn't have
+   * the file.
+   */
   #keptBytes: number | undefined
-  /** True from {@link keep} until the next change or commit. */
+  /**
+   * Whether the journal has the current content. True from {@link keep} until the next change or
+   * commit.
+   */
   isKept = false
-  /** See {@link isDiscarded}. */
+  /**
+   * Whether the node will never commit the changes, because the file was removed or replaced. See
+   * {@link isDiscarded}.
+   */
   isDiscarded = false
   #isEmpty: boolean
   readonly #hasQuota: boolean
-  /** Attributes that the node gets with the next commit. */
+  /** Attributes to send to the node with the next commit. */
   #attributes: GivenAttributes = {}
-  /** Programs with changes that are neither closed nor synced, by their handles. */
+  /** The FUSE handles that have made changes and have not been closed or synced since. */
   readonly writing = new Set<number>()
-  /** Whether there are changes that are not committed. */
+  /** Whether the file has uncommitted changes. */
   isChanged: boolean
-  /** Whether a program has asked for a lock. */
+  /** Whether a program has requested a lock on the file. */
   isLocked = false
-  /** It is closed with the last program that has it open, and not with the last one that writes. */
+  /**
+   * If true, the node's handle stays open until the last program closes the file, not just the last
+   * writer.
+   */
   staysOpen = false
-  /** True while it is open only because its file is removed. Programs read the committed content meanwhile. */
+  /**
+   * True while the node's handle is open only because the file was removed. Reads are then served
+   * from the committed content.
+   */
   isIdle = false
-  /** Whether no other machine may map the file into memory. */
+  /**
+   * Whether this mount holds the mapping claim, so that no other machine may memory-map the file.
+   */
   mayMap = false
-  /** Further handles of the node for this file, which are closed together with it. */
+  /**
+   * Additional handles that the node has opened for this file. They are closed together with the
+   * main handle.
+   */
   readonly otherHandles: number[] = []
-  /** Resolves when the file is closed at the node. */
+  /** Set once closing has started. Resolves when the file is closed on the node. */
   closing: Promise<void> | undefined
-  /** Resolves when the node gets to know that the file is closed, before all later calls. */
+  /** Resolves once the node is certain to see the close before any later call. */
   closeSent: Promise<void> | undefined
-  /** Writing the content again, and changing the name, must not overlap. Otherwise the old name would come back. */
+  /**
+   * Serializes retried saves with renames and removals. If they overlapped, a retry could bring the
+   * old name back.
+   */
   readonly naming = new SerialQueue()
-  /** Set when closing has failed, and the content is written again. */
+  /** The retry that saves the content again. Set only after closing has failed. */
   savingAgain: Promise<void> | undefined
 
   constructor(
@@ -128,29 +189,31 @@ export class EditedContent {
     this.#report(this.isChanged ? 'sent' : 'clean')
   }
 
-  /** The handle of the node. Valid after {@link flush}. */
+  /** The node's handle for this file. Only valid after {@link flush}. */
   get handle(): number {
     return this.#handle
   }
 
   #report(state: JournalWriting['state'] | 'ended'): void {
     if (state === 'clean') [this.isKept, this.#keptBytes] = [false, undefined]
-    // A file that the node doesn't know would be lost in a crash.
+    // A file that does not exist on the node yet would be lost in a crash.
     const shown = this.isKept ? 'kept' : this.#unsent === undefined ? state : 'buffered'
     this.#onProgress(state === 'ended' ? state : shown, this.#handle)
   }
 
   /**
-   * Declares that the journal has the whole content. The caller must write it there.
+   * Marks the entire content as stored in the journal. The caller must then write the returned
+   * bytes to the journal.
    *
-   * @returns the bytes that the journal lacks. Undefined if the content is not in memory as a whole
+   * @returns the bytes that the journal doesn't have yet, or undefined if the file can't be
+   *   journaled, for example because it is not entirely in memory
    */
   keep(): { added: Buffer; isFirst: boolean } | undefined {
-    // After a crash, the content is written with a new handle, which would have no locks.
+    // After a crash, the content is rewritten through a new handle, which would not hold any locks.
     if (this.#whole === undefined || this.isLocked || this.mayMap || this.hasFailed)
       return undefined
     const { pieces, sizeBytes } = this.#whole
-    // The program must be told if there is no room.
+    // Under a quota, the program must get an error if the data doesn't fit.
     if (this.#hasQuota && sizeBytes > 0) return undefined
     const isFirst = this.#keptBytes === undefined
     const added: Buffer[] = []
@@ -164,14 +227,20 @@ export class EditedContent {
     return { added: Buffer.concat(added.reverse()), isFirst }
   }
 
-  /** Call it when the node may have another content, or more than the content. */
+  /**
+   * Drops the in-memory copy of the content. Call this when the node may hold different content, or
+   * additional state such as locks.
+   */
   forgetContent(): void {
     this.#whole = undefined
     this.#isEmpty = false
     this.isIdle = false
   }
 
-  /** Call it before each change of the content. */
+  /**
+   * Marks the file as modified and updates its mtime. Must be called before each change to the
+   * content.
+   */
   #changing(state: 'buffered' | 'sent', isNews: boolean): void {
     const wasKept = this.isKept
     this.isKept = false
@@ -181,19 +250,27 @@ export class EditedContent {
     this.#attributes.mtimeNs = nowNs()
   }
 
-  /** The time of the last change, while it is not committed. Nanoseconds since the epoch. */
+  /**
+   * The modification time that has not been committed yet, if any, in nanoseconds since the epoch.
+   */
   get mtimeNs(): bigint | undefined {
     return this.#attributes.mtimeNs
   }
 
-  /** Resolves when the node knows the file. Call it before its name is used in another call. */
+  /**
+   * Ensures that the file exists on the node. Call this before using the file's path in another
+   * call.
+   */
   async introduce(): Promise<void> {
     if (this.#unsent === undefined) return
     if (this.closing === undefined) await this.#introduce()
     else await this.closing.catch(() => {})
   }
 
-  /** Resolves when a closed file is committed. @throws if that has failed, or takes as long as a call may wait for a node */
+  /**
+   * Waits until the file is committed, if it is being closed.
+   * @throws if the commit fails, or if retrying it takes longer than `NODE_TIMEOUT_MS`
+   */
   async closed(): Promise<void> {
     await this.closing?.catch((error) => {
       if (this.savingAgain === undefined) throw error
@@ -219,7 +296,10 @@ export class EditedContent {
     }
   }
 
-  /** Resolves at once while there is room. This keeps a copy of `data`. */
+  /**
+   * Buffers a copy of `data` at `offset`. If the buffer is now full, returns a promise that
+   * resolves when it has space again.
+   */
   write(offset: number, data: Buffer): Promise<void> | undefined {
     this.#throwFailure()
     this.#changing('buffered', this.#bufferedBytes === 0)
@@ -237,7 +317,10 @@ export class EditedContent {
     return this.#bufferedBytes < BUFFERED_BYTES_MAX ? undefined : this.#room()
   }
 
-  /** Resolves as soon as there is room again, so that the node always has the next call. */
+  /**
+   * Waits until the buffer has space again. It doesn't wait for the buffer to drain, so that the
+   * next call is always ready to be sent.
+   */
   async #room(): Promise<void> {
     while (this.#bufferedBytes >= BUFFERED_BYTES_MAX && this.#sending !== undefined) {
       await (this.#calls.size > 0 ? Promise.race(this.#calls) : this.#sending)
@@ -254,7 +337,10 @@ export class EditedContent {
     } else this.#buffered.push({ offset, pieces: [data], length: data.byteLength })
   }
 
-  /** Resolves when the node has everything that was written. @throws what made an earlier write fail */
+  /**
+   * Sends all buffered writes, and resolves once the node has received them.
+   * @throws if any write has failed, including an earlier one
+   */
   async flush(): Promise<void> {
     await this.#introduce()
     while (this.#bufferedBytes > 0 || this.#sending !== undefined) {
@@ -265,8 +351,9 @@ export class EditedContent {
   }
 
   /**
-   * As {@link flush}, but a small new file may wait for the call that closes it. With a quota it doesn't, because the program
-   * must be told if there is no room.
+   * Flushes the buffer unless this is a small new file, whose data can be sent with the call that
+   * closes it. Files under a quota are always flushed, because the program must get an error if the
+   * data doesn't fit.
    */
   async flushUnlessSmall(): Promise<void> {
     if (!this.#isSmall) await this.flush()
@@ -286,7 +373,10 @@ export class EditedContent {
     })
   }
 
-  /** Sends several calls at a time, unless they may overlap: then the later write must win. */
+  /**
+   * Sends the buffered ranges in concurrent calls. A range that may overlap a call in flight has to
+   * wait, because the later write must win.
+   */
   #startCalls(): void {
     while (this.#buffered[0] !== undefined && this.#failure === undefined) {
       const mustWait =
@@ -312,7 +402,10 @@ export class EditedContent {
     this.#report('sent')
   }
 
-  /** Takes ranges in the order of their offsets, as many as fit into one call. */
+  /**
+   * Removes as many ranges from the front of the buffer as fit into one call. Their offsets ascend
+   * and they don't overlap.
+   */
   #takeRanges(): SentRange[] {
     const ranges: SentRange[] = []
     let bytes = 0
@@ -341,7 +434,10 @@ export class EditedContent {
     if (this.#whole === undefined) for (const { data } of ranges) freeMemory(data)
   }
 
-  /** The whole content, if it is in memory. It is read again soon, for example by a compiler. */
+  /**
+   * The entire content, if it is in memory. Small files are often read back right away, for example
+   * by a compiler.
+   */
   get whole(): Buffer | undefined {
     const whole = this.#whole
     if (whole === undefined || (this.hasFailed && !this.isKept)) return undefined
@@ -349,6 +445,10 @@ export class EditedContent {
     return whole.pieces[0]
   }
 
+  /**
+   * Flushes the buffer, then reads up to `length` bytes at `offset` from the node, including
+   * uncommitted changes.
+   */
   async read(offset: number, length: number): Promise<Buffer> {
     await this.flush()
     const request = { handle: this.handle, offset, length }
@@ -356,14 +456,18 @@ export class EditedContent {
       const read = await this.#link.call(({ edit }, options) => edit.readFile(request, options))
       return asBuffer(read.data)
     } catch (error) {
-      // The node was restarted. What was committed is still there, but not the rest, and no locks.
+      // The node has restarted. Committed data is still there, but uncommitted changes and locks
+      // are lost.
       const isUnknown = toDpsError(error).code === 'FAILED_PRECONDITION'
       if (isUnknown && (this.isChanged || this.isLocked)) this.#failure ??= error
       throw error
     }
   }
 
-  /** Makes a change that depends on everything that was written before. */
+  /**
+   * Flushes the buffer, then runs `work`, a modification that must be ordered after all earlier
+   * writes.
+   */
   async change(
     work: (edit: EditClient, options: CallAttempt, handle: number) => Promise<FileState>,
   ): Promise<void> {
@@ -373,6 +477,7 @@ export class EditedContent {
     await this.#call((edit, options) => work(edit, options, this.handle))
   }
 
+  /** Truncates or extends the file to `sizeBytes`. */
   async resize(sizeBytes: number): Promise<void> {
     await this.change((edit, options, handle) => edit.resizeFile({ handle, sizeBytes }, options))
     if (sizeBytes > 0 || this.#unsentEnd > 0) return
@@ -380,12 +485,15 @@ export class EditedContent {
     this.#keptBytes = undefined
   }
 
+  /** Records attributes to send to the node with the next commit. */
   setAttributes(given: GivenAttributes): void {
     this.isChanged = true
     this.#attributes = { ...this.#attributes, ...given }
   }
 
-  /** Sends the attributes with `work`, and again with the next call if this fails. */
+  /**
+   * Passes the pending attributes to `work`. If the call fails, they stay pending for the next one.
+   */
   async #callWithAttributes(
     work: (edit: EditClient, given: GivenAttributes, options: CallAttempt) => Promise<FileState>,
   ): Promise<void> {
@@ -399,14 +507,14 @@ export class EditedContent {
     }
   }
 
-  /** Whether something that a program has written is lost. */
+  /** Whether any data that a program wrote has been lost. */
   get hasFailed(): boolean {
     return this.#failure !== undefined
   }
 
-  /** Resolves when all changes are committed. */
+  /** Commits all changes, and resolves once the commit is complete. */
   async sync(): Promise<void> {
-    // The node doesn't know the handle any more.
+    // The file is being closed, so the node's handle is no longer valid.
     if (this.closing !== undefined) {
       await this.closed()
       if (this.savingAgain === undefined) this.#throwFailure()
@@ -434,7 +542,10 @@ export class EditedContent {
     if (!this.isChanged && number === this.#syncs) this.#report('clean')
   }
 
-  /** Resolves when the changes are committed. If only this call fails, the node commits them later. */
+  /**
+   * Closes the file on the node, and resolves once its changes are committed. If only the close
+   * call itself fails, the node commits them later.
+   */
   close(): Promise<void> {
     if (this.closing === undefined) {
       this.closeSent = new Promise((resolve) => {
@@ -445,7 +556,7 @@ export class EditedContent {
     return this.closing!
   }
 
-  /** Sends the node a small file that it doesn't know yet, together with others. */
+  /** Saves a small file that does not exist on the node yet, in a batch with other new files. */
   async #save(unsent: UnsentFile): Promise<void> {
     const [range] = this.#takeRanges()
     this.#bufferedBytes = 0
@@ -455,7 +566,11 @@ export class EditedContent {
     this.#end()
   }
 
-  /** @throws if only the journal has the content, although the node has closed the file without an error */
+  /**
+   * Reports that the node's handle is closed.
+   * @throws if the journal has the only copy of the content, even though the node closed the file
+   *   without an error
+   */
   #end(): void {
     if (this.isKept) this.#throwFailure()
     if (this.isKept && this.isDiscarded) throw new DpsError('NOT_FOUND', 'the file was removed')
@@ -471,7 +586,7 @@ export class EditedContent {
     else this.#bufferedBytes = 0
     await this.#syncing?.catch(() => {})
     if (this.#unsent !== undefined) return this.#end()
-    // Without the writes that have failed, the content would be a mixture.
+    // If some writes failed, committing the rest would mix old and new content.
     const discard = this.#failure !== undefined
     if (hasAll) this.#report(discard ? 'buffered' : 'closed')
     for (const other of this.otherHandles) {
@@ -490,14 +605,20 @@ export class EditedContent {
     this.take(await this.#link.call(({ edit }, options) => work(edit, options)))
   }
 
-  /** Passes on what the node says, together with the changes that it doesn't have yet. */
+  /**
+   * Passes the node's state of the file to `onState`, merged with the size and attributes that have
+   * not been sent yet.
+   */
   take(state: FileState): void {
     this.isDiscarded = isDiscarded(state)
     const sizeBytes = Math.max(state.sizeBytes, this.#unsentEnd)
     this.#onState({ ...state, ...this.#attributes, sizeBytes })
   }
 
-  /** What a program has written is lost. So each of its next calls must fail. */
+  /**
+   * Throws if an earlier write has failed. Its data is lost, so every later call on the file must
+   * fail.
+   */
   #throwFailure(): void {
     if (this.#failure === undefined) return
     const isFull = toDpsError(this.#failure).code === 'RESOURCE_EXHAUSTED'
@@ -506,7 +627,10 @@ export class EditedContent {
   }
 }
 
-/** Whether the node will never commit the changes of a file, because the file was removed or replaced. */
+/**
+ * Checks whether the node will never commit a file's changes, because the file was removed or
+ * replaced.
+ */
 export function isDiscarded({ isChanged, path }: FileState): boolean {
   return isChanged && path === ''
 }

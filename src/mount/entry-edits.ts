@@ -1,4 +1,7 @@
-/** Changes of names and attributes. Each one is committed before its answer, except for attributes of edited files. */
+/**
+ * Operations that change names and attributes. Each is committed before the kernel gets its reply,
+ * except for attribute changes to files that are open for writing.
+ */
 import { nowNs, toDpsError } from '../base/index.js'
 import type { ApiClient } from '../client/index.js'
 import type { GivenAttributes } from './edited-content.js'
@@ -20,12 +23,16 @@ export interface EntryEditsComponents {
 
 export interface NewEntry {
   name: string
-  /** With the bits of the type. */
+  /** The file mode, including the file type bits. */
   mode: number
   uid: number
   gid: number
 }
 
+/**
+ * Creates, removes and renames entries and sets their attributes, both on the node and in the inode
+ * table.
+ */
 export class EntryEdits {
   readonly #components: EntryEditsComponents
 
@@ -33,6 +40,7 @@ export class EntryEdits {
     this.#components = components
   }
 
+  /** Creates an empty folder in `parent` and returns its inode. */
   async mkdir(parent: Inode, { name, mode, uid, gid }: NewEntry): Promise<Inode> {
     const folder = await this.#create(parent, name, ({ namespace }, path, options) =>
       namespace.mkdir({ path, mode: mode & 0o7777, uid, gid }, options),
@@ -41,7 +49,10 @@ export class EntryEdits {
     return folder
   }
 
-  /** Creates an empty file. Other kinds of nodes (devices, sockets, pipes) don't exist in a cluster. */
+  /**
+   * Creates an empty regular file. Fails with EPERM for devices, sockets and pipes, which the
+   * cluster doesn't support.
+   */
   async mknod(parent: Inode, entry: NewEntry): Promise<Inode> {
     if ((entry.mode & FILE_TYPE.mask) !== FILE_TYPE.file) throw new Refusal('EPERM')
     const { files } = this.#components
@@ -55,6 +66,7 @@ export class EntryEdits {
     return inode
   }
 
+  /** Creates a symbolic link in `parent` and returns its inode. */
   async symlink(parent: Inode, entry: Omit<NewEntry, 'mode'> & { target: string }): Promise<Inode> {
     const { name, target, uid, gid } = entry
     return await this.#create(parent, name, ({ namespace }, path, options) =>
@@ -81,7 +93,7 @@ export class EntryEdits {
       touch(parent)
       return await tree.load(parent, name)
     } catch (error) {
-      // The entry may exist all the same, for example because another machine was faster.
+      // The entry may exist anyway, for example because another machine created it first.
       parent.isComplete = false
       throw error
     } finally {
@@ -89,6 +101,10 @@ export class EntryEdits {
     }
   }
 
+  /**
+   * Removes a file, symlink or empty folder (`unlink` and `rmdir`). Programs that have the file
+   * open can keep using it.
+   */
   async remove(parent: Inode, name: string): Promise<void> {
     const { tree, files } = this.#components
     const path = tree.childPath(parent, name)
@@ -106,6 +122,10 @@ export class EntryEdits {
     })
   }
 
+  /**
+   * Renames or moves an entry, replacing any entry at the destination. The only supported flag is
+   * `RENAME_NOREPLACE`; others fail with EINVAL.
+   */
   async rename(
     [fromParent, from]: readonly [Inode, string],
     [toParent, to]: readonly [Inode, string],
@@ -124,7 +144,8 @@ export class EntryEdits {
     if (replaced !== undefined && hasNewFiles(replaced)) throw new Refusal('ENOTEMPTY')
     files.newFiles.left(fromParent)
     await Promise.all([moved?.edited?.introduce(), files.beforeRemoval(replaced)])
-    // The node commits a new file before it replaces one that is in use, so it needs the content.
+    // Before the node replaces a file that is in use, it commits the new file, so it needs the
+    // content.
     const edited = replaced && moved?.edited
     if (edited?.closing === undefined) await edited?.flush()
     else if (replaced?.opened) await edited.closing.catch(() => {})
@@ -139,7 +160,7 @@ export class EntryEdits {
       tree.inodes.move(moved, toParent, to)
       const version = answer?.version ?? moved.facts.version
       moved.movedVersion = version
-      // The node knows the version of a file that is open for changes.
+      // If the file is open for writing, its version comes from the node.
       const isEdited = moved.edited !== undefined
       moved.facts = { ...moved.facts, ctimeNs: nowNs(), ...(!isEdited && { version }) }
     }
@@ -153,19 +174,26 @@ export class EntryEdits {
     }
   }
 
-  /** @returns undefined if the node has nothing to change */
+  /**
+   * Runs a call that renames or removes an entry, tolerating NOT_FOUND where it is expected.
+   * @returns the node's response, or undefined if the node had nothing to change
+   */
   #changeName<T>(
     inode: Inode | undefined,
     work: (client: ApiClient, options: Omit<CallAttempt, 'isRepeated'>) => Promise<T>,
   ): Promise<T | undefined> {
-    // After a crash, the node doesn't know it. It then gets the file from the journal, under its new name.
+    // After a crash, the node may not have the file. It will then be saved from the journal, under
+    // its new name.
     const isOnItsWay = inode?.edited?.isKept === true && inode.facts.version === 0
     return this.#components.link.call((client, { isRepeated, ...options }) =>
       work(client, options).catch(acceptIf(isRepeated || isOnItsWay, 'NOT_FOUND')),
     )
   }
 
-  /** @param handle given if the program has the file open */
+  /**
+   * Changes the size, mode, owner or timestamps of an entry (`setattr`).
+   * @param handle the FUSE handle, if the program has the file open
+   */
   async setAttributes(inode: Inode, change: AttributeChange, handle?: number): Promise<void> {
     const { files } = this.#components
     const { size, uid, gid, mtimeNs, atimeNs } = change
@@ -193,7 +221,8 @@ export class EntryEdits {
       await files.attributesChanged(inode, edited)
       return
     }
-    // Otherwise the commit of the content could come later, with the old attributes.
+    // Wait for the content's commit, which could otherwise land later and restore the old
+    // attributes.
     await edited?.closed()
     const committing = this.#commit(inode, given)
     if (given.mtimeNs !== undefined && inode.children !== undefined) {
@@ -216,8 +245,9 @@ export class EntryEdits {
   }
 
   /**
-   * `tar` and `cp -a` set the time of a folder after they have closed its files. The commits of these files may come later
-   * and change the time, so it is set again after them.
+   * Sets a folder's mtime again once the pending commits of its files are complete. `tar` and
+   * `cp -a` set the mtime after closing the files, but those commits may land later and overwrite
+   * it.
    */
   async #keepTime(folder: Inode, mtimeNs: bigint, committing: Promise<void>): Promise<void> {
     folder.givenMtimeNs = mtimeNs
@@ -231,13 +261,14 @@ export class EntryEdits {
 }
 
 /**
- * A file that gets another owner or content loses its set-user-id and set-group-id bits. The kernel leaves this to the
- * server, which saves it a question before each write.
+ * Returns the mode to set for a `setattr` request, or undefined if the mode is unchanged. A file
+ * loses its set-user-ID and set-group-ID bits when its owner or content changes. The kernel leaves
+ * this to the server, which saves an extra request before each write.
  */
 function newModeOf({ facts }: Inode, { mode, uid, gid, dropsPrivileges }: AttributeChange) {
   const drops = dropsPrivileges || uid !== undefined || gid !== undefined
   if (mode !== undefined || !drops || facts.kind !== 'file') return mode
-  // Without the right to execute, the second bit has another meaning.
+  // Without group execute permission, the set-group-ID bit has a different meaning.
   const dropped = (facts.mode & GROUP_EXECUTE) === 0 ? SET_USER : SET_USER | SET_GROUP
   return (facts.mode & dropped) === 0 ? undefined : facts.mode & ~dropped
 }
@@ -246,19 +277,23 @@ function timeOf(timeNs: bigint | 'now'): bigint {
   return timeNs === 'now' ? nowNs() : timeNs
 }
 
-/** If an answer was lost, the repeated call finds that the change was made. */
+/**
+ * Returns an error handler that ignores `code` if `isRepeated` is true. If a response was lost, the
+ * retry finds that the change has already been made.
+ */
 function acceptIf(isRepeated: boolean, code: string) {
   return (thrown: unknown): undefined => {
     const error = toDpsError(thrown)
     if (error.reason === 'IS_BUCKET') throw thrown
-    // The kernel has checked the kinds of the entries already, so only a folder that isn't empty remains.
+    // The kernel has already checked the entry types, so the only remaining cause is a non-empty
+    // folder.
     if (error.code === 'FAILED_PRECONDITION') throw new Refusal('ENOTEMPTY')
     if (!isRepeated || error.code !== code) throw thrown
     return undefined
   }
 }
 
-/** Runs `work` while none of the files is being written again after a failed commit. */
+/** Runs `work` while none of the given files is being saved again after a failed commit. */
 function betweenSaves(inodes: (Inode | undefined)[], work: () => Promise<void>): Promise<void> {
   const queues = inodes.flatMap((inode) => inode?.edited?.naming ?? [])
   return queues.reduce((next, queue) => () => queue.run(next), work)()

@@ -1,4 +1,4 @@
-/** Translates errors of the node into error numbers for programs. */
+/** Translates the node's errors into errno values for programs. */
 import { type ErrorCode, toDpsError } from '../base/index.js'
 import type { ErrnoName } from './protocol/numbers.js'
 
@@ -10,7 +10,7 @@ const ERRNO_OF: Record<ErrorCode, ErrnoName> = {
   ALREADY_EXISTS: 'EEXIST',
   PERMISSION_DENIED: 'EACCES',
   RESOURCE_EXHAUSTED: 'ENOSPC',
-  // For example, the node was started again and no longer knows an open file.
+  // For example, the node has restarted and no longer recognizes a file handle.
   FAILED_PRECONDITION: 'EIO',
   ABORTED: 'EIO',
   UNIMPLEMENTED: 'EOPNOTSUPP',
@@ -20,7 +20,7 @@ const ERRNO_OF: Record<ErrorCode, ErrnoName> = {
   UNAUTHENTICATED: 'EACCES',
 }
 
-/** Ends an operation with an error number. */
+/** Thrown to fail a FUSE operation with a specific errno. */
 export class Refusal {
   readonly error: ErrnoName
 
@@ -29,6 +29,7 @@ export class Refusal {
   }
 }
 
+/** Returns the errno that a program should see for a thrown value. */
 export function errnoOf(thrown: unknown): ErrnoName {
   if (thrown instanceof Refusal) return thrown.error
   const { code, reason } = toDpsError(thrown)

@@ -1,4 +1,4 @@
-/** The extended attributes of entries. Only those that begin with `user.` exist. */
+/** Extended attributes. Only the `user.` namespace is supported. */
 import { nowNs } from '../base/index.js'
 import { Refusal } from './errors.js'
 import { type Inode, isRemoved, isUnlinked } from './inodes.js'
@@ -7,15 +7,25 @@ import { encodeSize } from './protocol/answers.js'
 import type { Tree } from './tree.js'
 
 const PREFIX = 'user.'
-/** Facts about the file. They can't be set, so they are not listed: programs that copy all attributes would fail. */
+/**
+ * Prefix of the read-only attributes that describe a file. They are not listed, because programs
+ * that copy all attributes would fail to set them.
+ */
 const OWN_PREFIX = 'user.dps.'
-/** Only exists while the node has no quorum. */
+/**
+ * Attribute with the time after which changes may be missing. It exists only while the node has no
+ * quorum.
+ */
 const STALE_SINCE = 'user.dps.stale_since'
-/** The settings of a bucket of S3. Only its clients can set some of them, so they are not listed either. */
+/**
+ * Prefix of the attributes that hold an S3 bucket's settings. They are not listed, because some of
+ * them can only be set by S3 clients.
+ */
 const S3_PREFIX = 'user.s3-'
 const CREATE = 1
 const REPLACE = 2
 
+/** Implements `getxattr`, `listxattr`, `setxattr` and `removexattr`. */
 export class ExtendedAttributes {
   readonly #tree: Tree
   readonly #link: NodeLink
@@ -25,9 +35,12 @@ export class ExtendedAttributes {
     this.#link = link
   }
 
-  /** @param size 0: returns only the size of the value */
+  /**
+   * Returns the value of an extended attribute (`getxattr`).
+   * @param size the size of the caller's buffer, or 0 to return only the size of the value
+   */
   async get(inode: Inode, name: string, size: number): Promise<Buffer> {
-    // Programs don't ask again for attributes of this kind.
+    // EOPNOTSUPP stops programs from asking for attributes in this namespace again.
     if (!name.startsWith(PREFIX)) throw new Refusal('EOPNOTSUPP')
     const value = name.startsWith(OWN_PREFIX)
       ? await this.#ownValue(inode, name)
@@ -36,6 +49,10 @@ export class ExtendedAttributes {
     return fitted(Buffer.from(value), size)
   }
 
+  /**
+   * Returns the names of an entry's attributes, each terminated by NUL (`listxattr`). If `size` is
+   * 0, returns only the size of that list.
+   */
   async list(inode: Inode, size: number): Promise<Buffer> {
     const { facts } = await this.#tree.current(inode)
     const names = [...(facts.userAttributes?.keys() ?? [])].filter(
@@ -44,7 +61,10 @@ export class ExtendedAttributes {
     return fitted(Buffer.from(names.map((name) => `${name}\0`).join('')), size)
   }
 
-  /** @param value undefined: removes the attribute */
+  /**
+   * Sets or removes an extended attribute.
+   * @param value the new value, or undefined to remove the attribute
+   */
   async set(inode: Inode, name: string, value: Buffer | undefined, flags = 0): Promise<void> {
     if (!name.startsWith(PREFIX)) throw new Refusal('EOPNOTSUPP')
     if (name.startsWith(OWN_PREFIX)) throw new Refusal('EPERM')
@@ -53,7 +73,7 @@ export class ExtendedAttributes {
     if (isKnown && (flags & CREATE) !== 0) throw new Refusal('EEXIST')
     if (!isKnown && (value === undefined || (flags & REPLACE) !== 0)) throw new Refusal('ENODATA')
     if (!isUnlinked(inode)) {
-      // The journal of a closed file has no extended attributes.
+      // The journal doesn't store extended attributes, so wait until a closed file is committed.
       if (inode.edited?.closing !== undefined) await inode.edited.closed()
       inode.edited?.forgetContent()
       await inode.edited?.introduce()

@@ -1,4 +1,4 @@
-/** Changes of ranges: `fallocate` and `copy_file_range`. */
+/** Operations on byte ranges: `fallocate` and `copy_file_range`. */
 import { Refusal } from './errors.js'
 import { isRemoved } from './inodes.js'
 import type { MountedFiles } from './mounted-files.js'
@@ -9,6 +9,7 @@ const KEEP_SIZE = 1
 const PUNCH_HOLE = 2
 const ZERO_RANGE = 0x10
 
+/** Performs range operations on the node, so that no file data passes through the mount. */
 export class FileChanges {
   readonly #files: MountedFiles
 
@@ -16,6 +17,10 @@ export class FileChanges {
     this.#files = files
   }
 
+  /**
+   * Implements `fallocate`: punches a hole, zeroes a range or extends the file. Other modes fail
+   * with EOPNOTSUPP.
+   */
   async allocate(
     open: FileReference & Extract<Operation, { operation: 'fallocate' }>,
   ): Promise<void> {
@@ -27,7 +32,7 @@ export class FileChanges {
         edit.zeroRange({ handle, offset, length, keepSize }, options),
       )
     } else if (kind !== 0) throw new Refusal('EOPNOTSUPP')
-    // Space is not reserved, because a changed chunk is always a new one.
+    // Space can't be reserved, because modifying a chunk always creates a new one.
     else if (!keepSize) {
       const sizeBytes = offset + length
       await this.#files.change(open, (edit, options, handle) =>
@@ -36,15 +41,19 @@ export class FileChanges {
     }
   }
 
-  /** The files share the chunks, so no bytes are copied. Returns the number of bytes. */
+  /**
+   * Implements `copy_file_range` by sharing chunks between the two files, so no data is moved.
+   * Returns the number of bytes copied.
+   */
   async copyRange(
     open: FileReference & Extract<Operation, { operation: 'copyFileRange' }>,
   ): Promise<number> {
     const { offset: fromOffset, toNode, toHandle, toOffset, length: wanted } = open
     const source = this.#files.inodeOf(open)
-    // The source was removed or replaced. The kernel then reads and writes the bytes.
+    // The source was removed or replaced. EXDEV makes the kernel fall back to reading and writing
+    // the bytes.
     if (isRemoved(source)) throw new Refusal('EXDEV')
-    // The answer has 32 bits.
+    // The byte count in the reply is a 32-bit field.
     const length = Math.min(wanted, source.facts.sizeBytes - fromOffset, 0x4000_0000)
     if (length <= 0) return 0
     await this.#files.editBriefly(source, async (edited) => {

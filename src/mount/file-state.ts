@@ -1,14 +1,19 @@
-/** Converts the node's description of a file that is open for changes. */
+/** Converts the node's state of a file that is open for writing into inode metadata. */
 
 import type { FileState } from '../contract/index.js'
 import type { EntryFacts, Inode } from './inodes.js'
 
+/** Builds the metadata for a new inode from the node's state of an open file. */
 export function newFacts({ mode, uid, gid, mtimeNs, ...state }: FileState): EntryFacts {
   const attributes = { mode, uid, gid, mtimeNs, ctimeNs: mtimeNs }
   const { sizeBytes, version, cid } = state
   return { kind: 'file', ...attributes, sizeBytes, version, cid, target: '' }
 }
 
+/**
+ * Updates an inode's metadata from the node's state of the open file. Preserves the ID and extended
+ * attributes, and never moves the ctime backwards.
+ */
 export function takeState(inode: Inode, state: FileState): void {
   const { id, ctimeNs, userAttributes } = inode.facts
   const { mtimeNs } = state

@@ -1,4 +1,4 @@
-/** Answers the requests of the kernel. */
+/** Dispatches FUSE requests from the kernel to the components that handle them. */
 import type { EntryEdits } from './entry-edits.js'
 import { Refusal } from './errors.js'
 import type { ExtendedAttributes } from './extended-attributes.js'
@@ -29,14 +29,20 @@ export interface FileSystemComponents {
   locks: MountLocks
   attributes: ExtendedAttributes
   space: SpaceReport
-  /** Undefined if the mount shows the past itself. */
+  /**
+   * The `.history` folder. Undefined if the mount itself shows a historical state, or if a real
+   * entry has that name.
+   */
   history: HistoryFolder | undefined
 }
 
-/** The parts of an answer. Undefined: the kernel expects none. */
+/** The buffers that form the body of a reply, or undefined if the kernel expects no reply. */
 export type AnswerParts = readonly Uint8Array[] | undefined
 
-/** `early`: the answer if the program is interrupted, because the request has taken effect already. */
+/**
+ * An asynchronous reply. `early` is set if the request has already taken effect, and is sent
+ * instead of EINTR if the program is interrupted.
+ */
 export type LateAnswer = Promise<AnswerParts> & { early?: AnswerParts }
 
 type CreateRequest = FuseRequest & Extract<Operation, { operation: 'create' }>
@@ -48,9 +54,13 @@ type ListRequest = FuseRequest & Extract<Operation, { offset: number; size: numb
 
 const DONE: AnswerParts = []
 const done = () => DONE
-/** A value of `whence`. The kernel asks only for this and `SEEK_DATA`. */
+/**
+ * The `whence` value for seeking to the next hole. The kernel forwards only this value and
+ * `SEEK_DATA`.
+ */
 const SEEK_HOLE = 4
 
+/** Routes each FUSE operation to its handler and encodes the result. */
 export class FileSystem {
   readonly #components: FileSystemComponents
   readonly #listings = new Map<number, FolderListing>()
@@ -60,7 +70,10 @@ export class FileSystem {
     this.#components = components
   }
 
-  /** Throws, or rejects with, what `errnoOf` translates. */
+  /**
+   * Handles one request and returns the body of its reply. Errors, whether thrown or rejected, are
+   * meant to be translated with `errnoOf`.
+   */
   answer(request: FuseRequest): AnswerParts | LateAnswer {
     const { tree, files, entries, changes, locks, attributes, space } = this.#components
     switch (request.operation) {
@@ -153,7 +166,7 @@ export class FileSystem {
         tree.inode(request.toNode).writerPid = request.pid
         return changes.copyRange(request).then((length) => [encodeWritten(length)])
       case 'link':
-        // The cluster gives each name an entry of its own.
+        // Hard links are not supported, because each name is a separate entry in the cluster.
         throw new Refusal('EPERM')
       case 'fsyncdir':
         return files.syncFolder(tree.inode(request.node)).then(done)
@@ -216,13 +229,15 @@ export class FileSystem {
 
   #write(request: WriteRequest): AnswerParts | LateAnswer {
     const { tree, files } = this.#components
-    // The kernel has put the bytes into its cache already. Linux 7.3 leaves them there if the write is refused.
+    // The kernel has already put the bytes into its page cache, and Linux 7.3 leaves them there if
+    // the write fails.
     const refuse = (error: unknown) => {
       files.forgetPages(tree.inode(request.node))
       throw error
     }
     try {
-      // An edited file takes the data at once, and then waits for room. A repeated write would append it twice.
+      // A file that is open for writing accepts the data immediately, and then waits for buffer
+      // space. If the program retried the write, the data would be appended twice.
       const isTaken = tree.inode(request.node).edited !== undefined && !request.dropsPrivileges
       const answer = this.#accept(request)
       if (!(answer instanceof Promise)) return answer
@@ -237,9 +252,9 @@ export class FileSystem {
     const { tree, files, entries } = this.#components
     const { node, offset, data, isResent, dropsPrivileges } = request
     if (request.pid > 0) tree.inode(node).writerPid = request.pid
-    // The first attempt of a repeated request may already have added the data.
+    // If the request was resent, the first attempt may already have appended the data.
     const appends = request.appends && !isResent
-    // The data is gone when the file has accepted it.
+    // Encode the reply first, because `data` is no longer valid once the file has accepted it.
     const answer = [encodeWritten(data.byteLength)]
     const accepted = files.write(request, { offset, data, appends })
     if (!dropsPrivileges) return accepted?.then(() => answer) ?? answer
@@ -275,7 +290,8 @@ export class FileSystem {
 
   #list(request: ListRequest): Promise<AnswerParts> {
     const { handle, node } = request
-    // A program that goes back to the beginning sees the folder as it is now. After a crash, the next server begins again too.
+    // A program that rewinds gets a fresh listing. After a crash, the new server starts a fresh
+    // listing too.
     if (request.offset === 0 || !this.#listings.has(handle))
       this.#startListing(handle, this.#components.tree.inode(node))
     return this.#listings

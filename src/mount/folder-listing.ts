@@ -1,4 +1,4 @@
-/** Lists an open folder in pages, so that folders of any size need little memory. */
+/** Lists an open folder page by page, so that even very large folders need little memory. */
 import { type EntryFacts, type Inode, ROOT_INO } from './inodes.js'
 import { encodeDirent } from './protocol/answers.js'
 import { FILE_TYPE } from './protocol/numbers.js'
@@ -6,8 +6,8 @@ import { factsOf, modeOf, type Tree } from './tree.js'
 
 const PAGE_ENTRIES = 2000
 /**
- * With more inodes than this, a listing only has names, and the kernel asks for the attributes that it needs.
- * Otherwise a listing of a million files would fill the memory with their inodes.
+ * Number of inodes above which listings return only names, leaving the kernel to request the
+ * attributes it needs. Otherwise, listing a million files would fill the memory with their inodes.
  */
 const INODES_MAX = 200_000
 
@@ -19,15 +19,19 @@ export interface ListedEntry {
 export interface FolderListingInit {
   tree: Tree
   folder: Inode
-  /** Returns the next `limit` entries behind a name, fewer at the end. */
+  /** Returns the next `limit` entries after the name `after`, or fewer at the end of the folder. */
   load(after: string, limit: number): Promise<ListedEntry[]>
-  /** The kernel gets only names, and looks each entry up that it needs. */
+  /** If true, the kernel gets only names, and looks up the entries that it needs. */
   onlyNames?: boolean
 }
 
+/**
+ * The cursor of one open folder. Serves `readdir` and `readdirplus` requests from pages that it
+ * loads on demand.
+ */
 export class FolderListing {
   readonly #init: FolderListingInit
-  /** Where each page begins. A program may go back to an earlier offset. */
+  /** The start of each page seen so far, because a program may seek back to an earlier offset. */
   readonly #pages = [{ start: 0, after: '' }]
   #page = 0
   #entries: readonly ListedEntry[] | undefined
@@ -37,7 +41,10 @@ export class FolderListing {
     this.#init = init
   }
 
-  /** Returns the entries behind `offset` that fit into `size` bytes. */
+  /**
+   * Encodes as many entries after `offset` as fit into `size` bytes. With `plus`, uses the
+   * `readdirplus` format.
+   */
   async read(offset: number, size: number, plus: boolean): Promise<Buffer[]> {
     const { folder } = this.#init
     const answer: Buffer[] = []
@@ -77,7 +84,10 @@ export class FolderListing {
     return bytes
   }
 
-  /** Requests the next page while the kernel reads this one. */
+  /**
+   * Loads the page after the name `after`, and prefetches the next page while the kernel reads this
+   * one.
+   */
   async #load(after: string): Promise<ListedEntry[]> {
     const { load } = this.#init
     const ahead = this.#ahead?.after === after ? this.#ahead.page : load(after, PAGE_ENTRIES)
@@ -106,7 +116,8 @@ export class FolderListing {
       }
       this.#entries ??= await this.#load(after)
       const entry = this.#entries[index - start]
-      // Only the last page is shorter, or longer by the new files of this mount.
+      // Only the last page has a different length: it is shorter, or longer because of this mount's
+      // uncommitted files.
       const isLast = this.#entries.length !== PAGE_ENTRIES
       if (entry !== undefined || isLast) return entry
       this.#page++
@@ -117,11 +128,17 @@ export class FolderListing {
   }
 }
 
-/** Loads the entries of a folder of the cluster, together with new files that are not committed yet. */
+/**
+ * Returns a function that loads a folder's entries page by page, including new files that are not
+ * committed yet.
+ */
 export function folderLoader(tree: Tree, folder: Inode): FolderListingInit['load'] {
   const isNew = ({ edited, facts }: Inode) => edited !== undefined && facts.version === 0
   const uncommitted = new Map([...(folder.children ?? [])].filter(([, inode]) => isNew(inode)))
-  /** The new files come last, whatever their names are. They may fill the last page exactly. */
+  /**
+   * Name of the last uncommitted file returned. Those files come last regardless of their names,
+   * and may fill the last page exactly.
+   */
   let lastNew: string | undefined
   return async (after, limit) => {
     if (after === lastNew) return []
@@ -145,5 +162,5 @@ export function folderLoader(tree: Tree, folder: Inode): FolderListingInit['load
   }
 }
 
-/** In a listing, this means that the kernel must look the entry up by itself. */
+/** An empty `readdirplus` entry, which tells the kernel to look the name up itself. */
 const NOTHING = { node: 0, attributes: undefined, ttlMs: 0 }

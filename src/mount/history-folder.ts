@@ -1,4 +1,7 @@
-/** `.history`: a folder with the sealed states of the mounted folder, each under its time. */
+/**
+ * The virtual `.history` folder, which has one subfolder for each sealed state of the mounted
+ * folder, named after its time.
+ */
 
 import type { Block } from '../contract/index.js'
 import { Refusal } from './errors.js'
@@ -7,27 +10,35 @@ import type { Inode } from './inodes.js'
 import type { NodeLink } from './node-link.js'
 import { factsOf, HISTORY_NAME, type Tree } from './tree.js'
 
-/** Shown by a listing. Older states can still be opened by their time. */
+/** Maximum number of states in a listing. Older states can still be opened by their time. */
 const LISTED_MAX = 1000
 
+/** Resolves and lists the timestamped subfolders of `.history`. */
 export class HistoryFolder {
   readonly folder: Inode
   readonly #tree: Tree
   readonly #link: NodeLink
   readonly #path: string
 
-  /** @param path the mounted path */
+  /**
+   * Adds the `.history` inode to the root of `tree`.
+   * @param path the cluster path that is mounted
+   */
   constructor(tree: Tree, link: NodeLink, path: string) {
     this.#tree = tree
     this.#link = link
     this.#path = path
     const { root } = tree.inodes
     this.folder = tree.inodes.put(root, HISTORY_NAME, { ...root.facts, mode: 0o555 })
-    // Stays while the mount lives, whatever the kernel gives back.
+    // Keep the inode for the lifetime of the mount, even if the kernel forgets it.
     this.folder.lookups = 1
   }
 
-  /** @param name a time in UTC @throws ENOENT if no state is kept from then */
+  /**
+   * Returns the inode of the mounted folder as it was at a given time.
+   * @param name a date or timestamp in UTC
+   * @throws ENOENT if no state from that time is retained
+   */
   async lookUp(name: string): Promise<Inode> {
     const time = timeOf(name)
     if (time === undefined) throw new Refusal('ENOENT')
@@ -43,7 +54,7 @@ export class HistoryFolder {
     })
   }
 
-  /** Lists the last states in the order of their times. */
+  /** Lists the most recent states in chronological order. */
   readonly load = async (after: string, limit: number): Promise<ListedEntry[]> => {
     const blocks: Block[] = []
     await this.#link.call(async (client, options) => {
@@ -67,7 +78,10 @@ function timeOf(name: string): string | undefined {
   return Number.isNaN(time.getTime()) ? undefined : time.toISOString()
 }
 
-/** The next whole second, because a time means the last state until then. */
+/**
+ * Returns the folder name for a block's time. Rounds up to a whole second, because a name resolves
+ * to the last state at or before that time.
+ */
 function nameOf(time: string): string {
   const second = Math.ceil(Date.parse(time) / 1000) * 1000
   return new Date(second).toISOString().replace('.000Z', 'Z')

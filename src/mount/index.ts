@@ -1,10 +1,11 @@
 /**
- * The namespace as a folder of this machine: speaks the kernel's FUSE protocol on `/dev/fuse`, and is a client
- * of the node.
+ * Mounts the namespace as a local folder. The mount server speaks the kernel's FUSE protocol on
+ * `/dev/fuse`, and is a client of the node.
  *
- * Goals: programs find the files that the cluster has, with the usual calls; a stopped node or a crashed server
- * delays them for a limited time, and never blocks them for ever.
- * Non-goals: keeping files (the node does); other systems than Linux.
+ * Goals: programs access the cluster's files with ordinary system calls. A stopped node or a
+ * crashed mount server delays them for a limited time, but never blocks them forever.
+ *
+ * Non-goals: storing files (the node does that), and operating systems other than Linux.
  */
 
 export {

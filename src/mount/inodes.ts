@@ -1,15 +1,37 @@
-/** The inodes that the kernel knows. */
+/**
+ * The table of inodes that the kernel holds references to.
+ *
+ * FUSE requests refer to files by node ID, while the node's API uses paths. The table bridges the
+ * two by linking each inode to its parent and name, so that renaming a folder only updates one
+ * inode. Each inode also caches its entry's metadata for a limited time.
+ *
+ * An inode has two numbers. The node ID (`node`) is the kernel's reference, and is allocated from a
+ * counter. The inode number (`ino`) is what programs see, and is a hash, so that it is the same on
+ * every machine and after a remount.
+ *
+ * Invariants:
+ * - An inode stays in the table while the kernel references it, a program has it open, it has
+ *   uncommitted changes, or it has cached children.
+ * - A removed or replaced inode is detached from its folder, but remains usable through open
+ *   handles.
+ * - Metadata from the cluster never overwrites a newer version or uncommitted local changes.
+ * - Creating, moving, detaching and dropping an inode are recorded in the journal, so that node IDs
+ *   stay valid after a crash of the mount server.
+ */
 import { nowNs } from '../base/index.js'
 import type { EditedContent } from './edited-content.js'
 import type { JournalInode, MountJournal } from './journal.js'
 import { FILE_TYPE, ROOT_NODE, SET_GROUP } from './protocol/numbers.js'
 
-/** What the cluster says about an entry. */
+/** An entry's metadata, as reported by the cluster. */
 export interface EntryFacts {
   kind: 'file' | 'directory' | 'symlink'
-  /** The cluster's id. Unknown for a file that this mount has created, until it asks for it. */
+  /**
+   * The entry's ID in the cluster. For a file that this mount created, it is unknown until the
+   * mount next queries the entry.
+   */
   id?: number | undefined
-  /** Permission bits only. */
+  /** The permission bits, without the file type. */
   mode: number
   uid: number
   gid: number
@@ -17,66 +39,92 @@ export interface EntryFacts {
   mtimeNs: bigint
   ctimeNs: bigint
   version: number
-  /** Of a file. */
+  /** The CID of the content, if the entry is a file. */
   cid: string
-  /** Of a symlink. */
+  /** The link target, if the entry is a symlink. */
   target: string
   userAttributes?: ReadonlyMap<string, Uint8Array>
 }
 
-/** The number of the root that programs see. */
+/** The inode number that programs see for the root of the mount. */
 export const ROOT_INO = 1
 
 export interface Inode {
-  /** The number under which the kernel asks for it. */
+  /** The FUSE node ID, by which the kernel refers to this inode. */
   readonly node: number
-  /** The number that programs see. It stays through renames. */
+  /** The inode number that programs see. It is stable across renames. */
   readonly ino: number
-  /** Undefined for the root, and for an entry that was removed while the kernel still uses it. */
+  /**
+   * The containing folder. Undefined for the root, and for a removed entry that the kernel still
+   * uses.
+   */
   parent: Inode | undefined
   name: string
   facts: EntryFacts
-  /** The version of the last rename that this mount knows of. */
+  /** The version of the most recent rename that this mount has seen. */
   movedVersion?: number
-  /** The thread that has changed the content last. */
+  /** ID of the thread that last modified the content. */
   writerPid?: number
-  /** Set by a program, and kept until the end of the mount. */
+  /** The access time, if a program has set one. It is kept only in this mount's memory. */
   atimeNs?: bigint
-  /** Of a folder: the time that a program has set, until this mount changes the entries again. */
+  /**
+   * The mtime that a program explicitly set on this folder. Cleared when this mount next changes
+   * the folder's entries.
+   */
   givenMtimeNs?: bigint | undefined
-  /** How many answers with this inode the kernel has not given back. */
+  /**
+   * The FUSE lookup count: the number of references that the kernel has received and not yet
+   * forgotten.
+   */
   lookups: number
-  /** Until then, the facts are used without asking the node (by `performance.now()`). 0: they are outdated. */
+  /**
+   * The `performance.now()` time until which `facts` may be used without asking the node. 0 means
+   * that they are stale.
+   */
   freshUntil: number
-  /** How many programs have it open, and how many of them for writing. */
+  /** Number of open handles for this inode. `writers` counts those that are open for writing. */
   opened: number
   writers: number
-  /** Another machine has replaced the content, while programs here go on with the old one. The path has a new inode. */
+  /**
+   * Whether another machine has replaced the content while local programs keep using the old
+   * version. The path then has a new inode.
+   */
   isReplaced: boolean
-  /** Set while a program changes the file, and until this is committed. Then `facts` are newer than the cluster's. */
+  /**
+   * Set while a program is modifying the file, until the changes are committed. During that time,
+   * `facts` are newer than the cluster's.
+   */
   edited: EditedContent | undefined
-  /** The block of the history in which it is. 0: the present. */
+  /** Height of the history block that this inode belongs to, or 0 for the current state. */
   readonly height: number
   children: Map<string, Inode> | undefined
-  /** Whether `children` has all entries of the folder. True for a folder that this mount has made, at first. */
+  /**
+   * Whether `children` contains all of the folder's entries. Initially true for a folder that this
+   * mount created.
+   */
   isComplete: boolean
 }
 
 /**
- * Changes by others are reported at once, but a report can arrive before the answer that it makes outdated. This
- * limits the time until such an answer is corrected.
+ * Time, in milliseconds, for which cached metadata is trusted. Remote changes are reported
+ * immediately, but a notification can arrive before the response that it invalidates. This timeout
+ * limits how long such a stale response is used.
  */
 export const FRESH_MS = 10_000
 
 function setFacts(inode: Inode, facts: EntryFacts): void {
-  // The node commits a change a moment after it was made here. Programs such as git compare this time.
+  // Keep the local ctime. The node commits a change slightly after it was made here, and programs
+  // such as git compare ctimes.
   const { kind, ctimeNs, version } = inode.facts
   const isSame = version === facts.version && kind === 'file'
   inode.facts = isSame ? { ...facts, ctimeNs } : facts
   inode.freshUntil = performance.now() + FRESH_MS
 }
 
-/** The facts of an inode that was restored after a crash, until the node is asked. */
+/**
+ * Placeholder metadata for an inode that was restored after a crash, used until the node has been
+ * queried.
+ */
 const UNKNOWN = {
   mode: 0,
   uid: 0,
@@ -89,7 +137,10 @@ const UNKNOWN = {
   target: '',
 }
 
-/** The owner and mode of a new entry. A folder with the set-group-id bit passes on its group, and to folders the bit. */
+/**
+ * Applies set-group-ID inheritance to a new entry. If the parent folder has that bit, the entry
+ * gets the parent's group, and a new folder gets the bit too.
+ */
 export function ownedIn<T extends { gid: number; mode?: number }>({ facts }: Inode, entry: T): T {
   if ((facts.mode & SET_GROUP) === 0) return entry
   const { mode = 0 } = entry
@@ -97,32 +148,44 @@ export function ownedIn<T extends { gid: number; mode?: number }>({ facts }: Ino
   return { ...entry, gid: facts.gid, ...(isFolder && { mode: mode | SET_GROUP }) }
 }
 
-/** Call it after a change of the entries of a folder. */
+/** Sets a folder's cached mtime and ctime to now. Call this after changing the folder's entries. */
 export function touch(folder: Inode): void {
   const mtimeNs = nowNs()
   folder.facts = { ...folder.facts, mtimeNs, ctimeNs: mtimeNs }
   folder.givenMtimeNs = undefined
 }
 
-/** Whether the entry, or a folder above it, was removed or replaced while the kernel still uses the inode. */
+/**
+ * Checks whether the entry or one of its ancestors was removed or replaced while the kernel still
+ * uses the inode.
+ */
 export function isRemoved(inode: Inode): boolean {
   let top = inode
   while (top.parent !== undefined) top = top.parent
   return top.ino !== ROOT_INO
 }
 
-/** Whether changes of attributes stay in this inode, because no path leads to it. A replaced one answers ESTALE instead. */
+/**
+ * Checks whether no path leads to the inode any more, in which case attribute changes are only
+ * applied locally. Returns false for a replaced inode, which fails with ESTALE instead.
+ */
 export function isUnlinked(inode: Inode): boolean {
   return !inode.isReplaced && isRemoved(inode)
 }
 
-/** Whether this mount knows that the inode has its name since the change with this version, or since a later one. */
+/**
+ * Checks whether the inode is known to have received its current name in the change with the given
+ * version, or in a later one.
+ */
 export function isPlacedSince({ facts, movedVersion = 0 }: Inode, version: number): boolean {
   const isNew = facts.version === 0 && facts.kind === 'file'
   return isNew || Math.max(facts.version, movedVersion) >= version
 }
 
-/** Whether a folder has files that the cluster doesn't know yet, so that it seems to be empty. */
+/**
+ * Checks whether a folder contains new files that are not committed yet. To the cluster, such a
+ * folder may look empty.
+ */
 export function hasNewFiles({ children }: Inode): boolean {
   for (const { edited, facts } of children?.values() ?? []) {
     if (edited !== undefined && facts.version === 0) return true
@@ -130,6 +193,10 @@ export function hasNewFiles({ children }: Inode): boolean {
   return false
 }
 
+/**
+ * The mount's inode table. Maps FUSE node IDs to inodes, tracks their parents and lookup counts,
+ * and records them in the journal.
+ */
 export class Inodes {
   readonly root: Inode
   readonly #byNode = new Map<number, Inode>()
@@ -137,18 +204,24 @@ export class Inodes {
   readonly #journal: MountJournal
   #nextNode = ROOT_NODE
 
-  /** @param journal contains the inodes of a server that has crashed */
+  /**
+   * Creates the table with its root inode.
+   * @param journal supplies the inodes to restore if the previous server crashed
+   */
   constructor(root: EntryFacts, height: number, journal: MountJournal) {
     this.#journal = journal
     const known = journal.inodes()
     this.root = this.#create(undefined, '', root, height)
-    // The kernel never gives the root back.
+    // The kernel never forgets the root.
     this.root.lookups = 1
     for (const inode of known) this.#restore(inode)
     for (const { node, parent, name } of known) this.#link(node, parent, name)
   }
 
-  /** How often the kernel has got them is not known, so they stay until the end. */
+  /**
+   * Restores an inode from the journal. Its lookup count is unknown, so it is kept until the folder
+   * is unmounted.
+   */
   #restore({ node, ino, name, kind, height }: JournalInode): void {
     if (node === ROOT_NODE) return
     this.#nextNode = Math.max(this.#nextNode, node + 1)
@@ -180,21 +253,24 @@ export class Inodes {
     this.#journal.addInode({ node, parent: parent?.node, ino, name, kind, height })
   }
 
+  /** Number of inodes in the table. */
   get size(): number {
     return this.#byNode.size
   }
 
+  /** Returns the inode with the given FUSE node ID, or undefined if there is none. */
   get(node: number): Inode | undefined {
     return this.#byNode.get(node)
   }
 
+  /** Returns the cached child of `parent` with the given name, if any. Doesn't query the node. */
   child(parent: Inode, name: string): Inode | undefined {
     return parent.children?.get(name)
   }
 
   /**
-   * Returns the inode of an entry with new facts. Older facts than the known ones are ignored. An entry of
-   * another kind gets a new inode.
+   * Updates or creates the inode for an entry, and returns it. Metadata older than the cached
+   * version is ignored. If the entry's type has changed, it gets a new inode.
    */
   put(parent: Inode, name: string, facts: EntryFacts, height = parent.height): Inode {
     const known = parent.children?.get(name)
@@ -208,8 +284,11 @@ export class Inodes {
   }
 
   /**
-   * Takes over what the cluster says, unless it is outdated. The inode leaves its folder, and the result is false, if another
-   * entry has its name now. So does an open file whose content another machine has replaced, because it keeps its own.
+   * Updates an inode with metadata from the cluster, unless that metadata is stale.
+   *
+   * Detaches the inode and returns false if its name now belongs to a different entry. The same
+   * happens to an open file whose content another machine has replaced, because its handles keep
+   * the old content.
    */
   update(inode: Inode, facts: EntryFacts): boolean {
     const { id = facts.id, kind, version, cid, sizeBytes } = inode.facts
@@ -228,7 +307,7 @@ export class Inodes {
     return false
   }
 
-  /** Takes an entry out of its folder. The kernel may go on using the inode. */
+  /** Removes an inode from its folder. The kernel may continue to use the inode. */
   detach(inode: Inode): void {
     const { parent, name } = inode
     if (parent?.children?.get(name) === inode) parent.children.delete(name)
@@ -238,6 +317,7 @@ export class Inodes {
     if (parent !== undefined) this.dropUnused(parent)
   }
 
+  /** Gives an inode a new parent and name, detaching any inode that had that name. */
   move(inode: Inode, parent: Inode, name: string): void {
     const replaced = parent.children?.get(name)
     if (replaced === inode) return
@@ -250,6 +330,10 @@ export class Inodes {
     this.#record(inode)
   }
 
+  /**
+   * Decreases an inode's lookup count by `count` (FUSE `forget`), and drops the inode if it is no
+   * longer in use.
+   */
   forget(node: number, count: number): void {
     const inode = this.#byNode.get(node)
     if (inode === undefined || inode === this.root) return
@@ -257,7 +341,7 @@ export class Inodes {
     this.dropUnused(inode)
   }
 
-  /** Finds an inode by its path below the root of the mount. */
+  /** Finds a cached inode by its path components, relative to the root of the mount. */
   find(names: readonly string[]): Inode | undefined {
     let at: Inode | undefined = this.root
     for (const name of names) at = at?.children?.get(name)
@@ -265,8 +349,8 @@ export class Inodes {
   }
 
   /**
-   * The path below the root of the mount, or below the folder of the past state that contains the inode. Undefined if the
-   * entry or a folder above it was removed.
+   * Returns an inode's path components, relative to the root of the mount or of the historical
+   * state that contains it. Returns undefined if the entry or one of its ancestors was removed.
    */
   namesOf(inode: Inode): string[] | undefined {
     if (isRemoved(inode)) return undefined
@@ -275,11 +359,15 @@ export class Inodes {
     return names.reverse()
   }
 
+  /** Iterates over all inodes, including detached ones. */
   values(): IterableIterator<Inode> {
     return this.#byNode.values()
   }
 
-  /** Removes inodes that the kernel has given back, and their folders if nothing else is in them. */
+  /**
+   * Drops an inode if the kernel has forgotten it and it is not in use. Then does the same for each
+   * ancestor that has no cached children left.
+   */
   dropUnused(inode: Inode): void {
     for (let at: Inode | undefined = inode; at !== undefined && at !== this.root; ) {
       const isUsed = at.lookups > 0 || at.opened > 0 || at.edited !== undefined
@@ -319,9 +407,12 @@ export class Inodes {
   }
 
   /**
-   * The same on all machines and after a new mount, so that programs which remember these numbers (git, backups) recognise
-   * their files. It follows from the id. But a new file needs its number before it has an id, so that of a file follows from its
-   * folder and name. A renamed file keeps its number while the kernel knows it, so the number of a name may be in use.
+   * Assigns the inode number that programs see. It is the same on all machines and across remounts,
+   * so that programs that remember inode numbers (git, backup tools) recognize their files.
+   *
+   * The number is a hash of the entry's ID. Files use their folder and name instead, because a new
+   * file needs a number before it has an ID. A renamed file keeps its number for as long as the
+   * kernel knows it, so the number for a name may already be taken.
    */
   #inoOf(
     parent: Inode | undefined,
@@ -344,7 +435,10 @@ export class Inodes {
   }
 }
 
-/** A hash of 52 bits, which is exact as a number (after cyrb53). Those of `node:crypto` take too long for short texts. */
+/**
+ * Computes a 52-bit hash (based on cyrb53), which a JavaScript number can represent exactly. The
+ * hashes in `node:crypto` are too slow for short strings.
+ */
 function hash52(text: string): number {
   let a = 0xdeadbeef
   let b = 0x41c6ce57

@@ -1,10 +1,25 @@
 /**
- * Remembers what the kernel knows: inodes, open files and locks. After a crash of the server, its successor reads this file, so
- * that open files and working directories stay valid. It also has the contents of small files from their `close` until their commit.
- * Only these pass on to the next mount of the folder.
+ * The mount's crash-recovery journal.
  *
- * The lines are written before the answers that depend on them. They survive a crash of the process. They needn't
- * survive one of the machine, because the mount doesn't either.
+ * The kernel keeps its node IDs, file handles and locks when the mount server crashes. The journal
+ * records them, so that the next server (the successor) can restore them, and open files and
+ * working directories stay valid. It also holds the content of small files between their `close`
+ * and their commit, which lets `close` return without waiting for the cluster. Only these files
+ * carry over to the next mount of the same folder.
+ *
+ * The file is an append-only log with one JSON record per line, and the resulting state is mirrored
+ * in memory. When obsolete records pile up, the log is compacted by writing a new file and renaming
+ * it over the old one.
+ *
+ * Invariants:
+ * - Records are written before the replies that depend on them, so an incomplete last line can be
+ *   ignored.
+ * - Nothing is appended after a failed write. The next attempt rewrites the whole file.
+ * - A stranded file (closed, uncommitted and without an inode) stays in the journal until the
+ *   cluster has stored it.
+ *
+ * Appends are not fsynced. They have to survive a crash of the process, but not of the machine,
+ * because the mount doesn't survive that either.
  */
 import { randomUUID } from 'node:crypto'
 import {
@@ -30,7 +45,7 @@ import { ROOT_NODE } from './protocol/numbers.js'
 
 export interface JournalInode {
   node: number
-  /** Undefined for an entry that was removed. */
+  /** Node ID of the containing folder. Undefined for the root and for a removed entry. */
   parent: number | undefined
   ino: number
   name: string
@@ -44,39 +59,46 @@ export interface JournalOpen {
   handle: number
   writes: boolean
   appends: boolean
-  /** The content that the program reads. */
+  /** The version of the file that the program is reading. */
   content: { cid: string; sizeBytes: number; version: number }
 }
 
-/** A file that the node has open for changes. */
+/** A file that is open for writing on the node. */
 export interface JournalWriting {
   node: number
-  /** The handle of the node. */
+  /** The node's handle for the file. */
   handle: number
   /**
-   * `clean`: all changes are committed. `buffered`: the node doesn't have all of them, so a crash of the server loses a part.
-   * `sent`: it does. `closed`: it only has to commit the file. `kept`: the journal has the whole content.
+   * Where the latest changes are stored:
+   * - `clean`: all changes are committed.
+   * - `buffered`: the node doesn't have all changes, so a crash of the mount server loses some.
+   * - `sent`: the node has all changes.
+   * - `closed`: the node has all changes, and only has to commit the file.
+   * - `kept`: the journal has the entire content.
    */
   state: 'clean' | 'buffered' | 'sent' | 'closed' | 'kept'
 }
 
-/** The whole content of a small file, as a program has closed it. */
+/** The entire content of a small file at the time a program closed it. */
 export interface JournalContent {
   data: Buffer
   attributes: { mode: number; uid: number; gid: number; mtimeNs: bigint }
-  /** The version of the entry then; 0 if there was none. */
+  /** The entry's version when the file was closed, or 0 if the entry did not exist yet. */
   version: number
-  /** Milliseconds since the epoch. */
+  /** When the file was closed, in milliseconds since the epoch. */
   closedAtMs: number
 }
 
-/** A closed file that is not committed, and has no inode any more: it has lost its place, or its mount has ended. */
+/**
+ * A closed but uncommitted file that no longer has an inode, because its path is gone or its mount
+ * has ended.
+ */
 export interface StrandedFile {
   id: string
   name: string
-  /** In the cluster. Undefined if it has lost its place. */
+  /** The file's path in the cluster, or undefined if that path is gone or unknown. */
   path: string | undefined
-  /** The folder of the cluster that was mounted. */
+  /** The cluster path that was mounted. */
   root: string
   content: JournalContent
 }
@@ -85,19 +107,22 @@ type StrandedLine = Omit<StrandedFile, 'content'> & { lines: KeptLine[] }
 
 interface KeptLine {
   node: number
-  /** False: the data continues that of the line before. */
+  /** True if this record starts the content, false if it continues the file's previous record. */
   isFirst: boolean
-  /** In base64. */
+  /** The bytes, encoded in base64. */
   data: string
   attributes: [mode: number, uid: number, gid: number, mtimeNs: string]
   version: number
   closedAtMs: number
 }
 
-/** Programs that opened a file before its writes were lost must not go on with it. */
+/**
+ * Records that writes to a file were lost. Handles that were opened before the loss must fail from
+ * then on.
+ */
 export interface JournalDamage {
   node: number
-  /** Later handles are good. */
+  /** Handles below this number are invalid. Later handles are not affected. */
   before: number
 }
 
@@ -105,7 +130,7 @@ export interface JournalLock {
   node: number
   owner: string
   isFlock: boolean
-  /** The open file with which the owner has locked last, and its process. */
+  /** The handle through which the owner last locked the file. `pid` is the locking process. */
   handle: number
   pid: number
 }
@@ -126,12 +151,19 @@ type Line =
   | { lock: JournalLock }
   | { unlocked: Pick<JournalLock, 'node' | 'owner'> }
 
-/** Lines that are no longer needed are removed when there are more than this, and more than needed ones. */
+/**
+ * Number of obsolete lines that triggers compaction, provided that they also outnumber the live
+ * lines.
+ */
 const SUPERFLUOUS_MAX = 100_000
-/** The same for the characters of contents. */
+/** Amount of obsolete file content, in base64 characters, that triggers compaction. */
 const SUPERFLUOUS_DATA_MAX = 64 * 1024 * 1024
 const RETRY_MS = 1_000
 
+/**
+ * Records a mount's inodes, open files, locks and uncommitted small files. Changes apply in memory
+ * immediately, and are written to the file by {@link flush}.
+ */
 export class MountJournal {
   readonly #path: string
   readonly #inodes = new Map<number, JournalInode>()
@@ -141,24 +173,28 @@ export class MountJournal {
   readonly #locks = new Map<string, JournalLock>()
   readonly #kept = new Map<number, KeptLine[]>()
   readonly #stranded = new Map<string, StrandedLine>()
-  /** The lines that could not be read, apart from an incomplete last one. */
+  /** Number of lines that could not be parsed, not counting an incomplete last line. */
   damagedLines = 0
   #client = ''
   #root: string
   #superfluousData = 0
-  /** Set after a failed write. Nothing is appended to its remains: the next attempt writes the whole file. */
+  /**
+   * Time of the last failed write. While it is set, nothing is appended to the partial file; the
+   * next attempt rewrites it.
+   */
   #failedAtMs: number | undefined
   #flushing: NodeJS.Immediate | undefined
-  /** Undefined until the file could be written. */
+  /** The journal's file descriptor. Undefined until the first successful write. */
   #fd: number | undefined
   #lines = 0
   #pending: string[] = []
 
   /**
-   * @param isSuccessor whether to continue with what an earlier server has written
-   * @param root the folder of the cluster that is mounted
-   * @param client names the mount, and is the same for all its servers
-   * @throws for a successor, if the file can't be written or is that of another mount
+   * Opens or creates the journal at `path`.
+   * @param isSuccessor whether to resume from the state that a previous server of this mount wrote
+   * @param root the cluster path that is mounted
+   * @param client identifies the mount, and is the same for all of its servers
+   * @throws if this is a successor, and the file can't be written or belongs to another mount
    */
   constructor(path: string, isSuccessor: boolean, root = '/', client = 'mount') {
     this.#path = path
@@ -172,13 +208,15 @@ export class MountJournal {
     else throw new DpsError('FAILED_PRECONDITION', `${path} is not the journal of this mount`)
   }
 
-  /** Keeps the files that programs have closed, and forgets what the kernel knew. */
+  /**
+   * Discards the kernel state of the previous mount, but keeps its closed files as stranded files.
+   */
   #endEarlierMount(): void {
     const whole = new Set(
       this.writings().flatMap(({ node, state }) => (state === 'kept' ? node : [])),
     )
     for (const node of this.#kept.keys()) {
-      // A lost line may have had a part of the content, or a new name.
+      // A corrupt line may have held part of the content, or a rename.
       if (this.damagedLines > 0) this.strand(node, { hasPlace: false })
       else if (whole.has(node)) this.strand(node)
     }
@@ -193,68 +231,87 @@ export class MountJournal {
     for (const each of known) each.clear()
   }
 
+  /** Returns all recorded inodes. */
   inodes(): JournalInode[] {
     return [...this.#inodes.values()]
   }
 
-  /** Names this mount among the clients of the node. A successor has the same name. */
+  /**
+   * The name that identifies this mount among the node's clients. A successor uses the same name.
+   */
   get client(): string {
     return this.#client
   }
 
+  /** Returns all handles that programs have open. */
   opened(): JournalOpen[] {
     return [...this.#opened.values()]
   }
 
+  /** Records an open handle, replacing any earlier record for it. */
   addOpen(open: JournalOpen): void {
     this.#add({ open })
   }
 
+  /** Records that a program's handle was closed. */
   endOpen(handle: number): void {
     this.#add({ closed: handle })
   }
 
+  /** Returns all files that are open for writing on the node. */
   writings(): JournalWriting[] {
     return [...this.#writing.values()]
   }
 
+  /** Returns the records of files that have lost writes. */
   damages(): JournalDamage[] {
     return [...this.#damages.values()]
   }
 
+  /** Records that a file has lost writes, so that its older handles also fail after a crash. */
   addDamage(damage: JournalDamage): void {
     this.#add({ damage })
   }
 
+  /** Returns the recorded lock owners of all files. */
   locks(): JournalLock[] {
     return [...this.#locks.values()]
   }
 
+  /** Records that an owner holds a lock on a file. */
   addLock(lock: JournalLock): void {
     this.#add({ lock })
   }
 
+  /** Records that `owner` no longer holds any lock on the inode `node`. */
   dropLock(node: number, owner: string): void {
     this.#add({ unlocked: { node, owner } })
   }
 
+  /** Records a new inode, or the new parent and name of an existing one. */
   addInode(inode: JournalInode): void {
     this.#add({ inode })
   }
 
+  /** Removes an inode and its record of lost writes, if any. */
   forget(node: number): void {
     this.#add({ forgotten: node })
   }
 
+  /** Records where the latest changes to a file that is open for writing are stored. */
   addWriting(writing: JournalWriting): void {
     this.#add({ writing })
   }
 
+  /** Records that the node's write handle was closed. */
   endWriting(handle: number): void {
     this.#add({ written: handle })
   }
 
-  /** @param added the bytes since the last call, or all if `isFirst` */
+  /**
+   * Records the content and attributes of a small file that is closed but not yet committed.
+   * @param added the bytes appended since the last call, or the entire content if `isFirst`
+   */
   keep(
     node: number,
     added: Buffer,
@@ -267,12 +324,16 @@ export class MountJournal {
     this.#add({ kept: { node, attributes: [mode, uid, gid, String(mtimeNs)], ...rest } })
   }
 
+  /** Returns the content that the journal holds for an inode, if any. */
   kept(node: number): JournalContent | undefined {
     const lines = this.#kept.get(node)
     return lines && contentOf(lines)
   }
 
-  /** Is written soon, also without a request: a later mount must not save the file again. */
+  /**
+   * Discards the content held for an inode. Schedules a flush even if no request follows, because a
+   * later mount must not save the file again.
+   */
   dropKept(node: number): void {
     if (!this.#kept.has(node)) return
     this.#add({ unkept: node })
@@ -282,11 +343,14 @@ export class MountJournal {
     })
   }
 
-  /** Takes the kept content from an inode, if it has one. The journal has it until {@link dropStranded}. */
+  /**
+   * Turns the content held for an inode, if any, into a stranded file. It stays in the journal
+   * until {@link dropStranded} is called.
+   */
   strand(node: number, { hasPlace = true } = {}): void {
     const lines = this.#kept.get(node)
     if (lines === undefined) return
-    // A shell closes a duplicate before its command writes anything.
+    // A shell closes a duplicate descriptor before its command has written anything.
     const isEmpty = lines.every(({ data }) => data === '')
     if (isEmpty && this.opened().some((open) => open.node === node && open.writes)) return
     const { name = 'file' } = this.#inodes.get(node) ?? {}
@@ -294,14 +358,19 @@ export class MountJournal {
     this.#add({ stranded: { id: randomUUID().slice(0, 8), name, path, root: this.#root, lines } })
   }
 
-  /** The newest first, so that it gets a path which several have. */
+  /**
+   * Yields the stranded files, newest first, so that the newest one wins if several have the same
+   * path.
+   */
   *stranded(): Iterable<StrandedFile> {
     for (const { lines, ...file } of [...this.#stranded.values()].reverse()) {
       yield { ...file, content: contentOf(lines) }
     }
   }
 
-  /** Call it only when the cluster has the file. */
+  /**
+   * Removes a stranded file from the journal. Call this only after the cluster has stored the file.
+   */
   dropStranded(id: string): void {
     this.#add({ stored: id })
     this.flush()
@@ -314,6 +383,7 @@ export class MountJournal {
     return above && posix.join(above, name)
   }
 
+  /** Writes any pending records and closes the file. */
   close(): void {
     clearImmediate(this.#flushing)
     this.flush()
@@ -321,9 +391,11 @@ export class MountJournal {
   }
 
   /**
-   * Call it before each answer to the kernel.
+   * Writes the pending records, compacting the file if necessary. Must be called before each reply
+   * to the kernel.
    *
-   * @returns false while the file can't be written, as on a full disk. It then stays at an earlier state
+   * @returns false if the file can't be written, for example because the disk is full. The file
+   *   then keeps an earlier state
    */
   flush(): boolean {
     if (this.#pending.length === 0) return this.#failedAtMs === undefined
@@ -336,7 +408,7 @@ export class MountJournal {
     if (performance.now() < (this.#failedAtMs ?? -Infinity) + RETRY_MS) return false
     try {
       const before = this.#fd
-      // After a lazy unmount, the next mount of the folder may have taken the file over.
+      // After a lazy unmount, the next mount of the folder may have replaced the file.
       if (before !== undefined && fstatSync(before).nlink === 0) return false
       if (before !== undefined && isShort && this.#failedAtMs === undefined)
         writeFileSync(before, text)
@@ -390,7 +462,7 @@ export class MountJournal {
   }
 
   #read(): void {
-    // The last line is empty or incomplete. No answer depends on it.
+    // The last line is empty or incomplete, and no reply depends on it.
     const texts = readFileSync(this.#path, 'utf8').split('\n').slice(0, -1)
     checkFormat(this.#path, texts[0] ?? '')
     for (const text of texts) {
@@ -402,7 +474,10 @@ export class MountJournal {
     }
   }
 
-  /** Writes only what is needed. Returns the descriptor to which the next lines are appended. */
+  /**
+   * Atomically replaces the file with one that has only the live records. Returns the descriptor
+   * for subsequent appends.
+   */
   #rewrite(): number {
     const lines: Line[] = [{ ...OWN_STAMP, client: this.#client, root: this.#root }]
     for (const inode of this.#inodes.values()) lines.push({ inode })
@@ -410,14 +485,15 @@ export class MountJournal {
     for (const writing of this.#writing.values()) lines.push({ writing })
     for (const damage of this.#damages.values()) lines.push({ damage })
     for (const lock of this.#locks.values()) lines.push({ lock })
-    // Before the kept files, because such a line ends the one with its former inode number.
+    // Stranded files go first, because replaying one drops any kept content under its former node
+    // ID.
     for (const stranded of this.#stranded.values()) lines.push({ stranded })
     for (const kept of [...this.#kept.values()].flat()) lines.push({ kept })
     this.#superfluousData = 0
     const fd = openSync(`${this.#path}.new`, 'w', 0o600)
     try {
       writeFileSync(fd, lines.map(textOf).join(''))
-      // These may wait for days, and the file that this one replaces has reached the disk.
+      // Stranded files may wait for days, and the file being replaced has already reached the disk.
       if (this.#stranded.size > 0) fsyncSync(fd)
       renamePathSync(`${this.#path}.new`, this.#path)
     } catch (error) {
@@ -437,7 +513,10 @@ function contentOf(lines: readonly KeptLine[]): JournalContent {
   return { data, attributes: { mode, uid, gid, mtimeNs: BigInt(mtimeNs) }, version, closedAtMs }
 }
 
-/** A damaged line passes. @throws FAILED_PRECONDITION with the reason OTHER_FORMAT */
+/**
+ * Checks the format stamp in the journal's first line. A corrupt line is accepted.
+ * @throws FAILED_PRECONDITION with the reason OTHER_FORMAT if the journal has a different format
+ */
 function checkFormat(path: string, firstLine: string): void {
   // Journals of format 1 had no stamp.
   const stamp = firstLine.startsWith('{"client":') ? { format: 1 } : parseStamp(firstLine)

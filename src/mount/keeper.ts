@@ -1,39 +1,43 @@
 /**
- * The keeper: a small shell process that holds `/dev/fuse` open. While it does, the mount and all open files
- * survive a crash of the server, which the keeper starts again.
+ * The keeper is a small shell process that holds `/dev/fuse` open and restarts the mount server
+ * after a crash. As long as it holds the descriptor, the mount and all open files survive the
+ * crash.
  *
- * It never reads or polls the descriptor, and mounts it before any other process gets it.
+ * It never reads or polls the descriptor, and mounts it before passing it to any other process.
  */
 import { spawn } from 'node:child_process'
 import { constants, openSync, readFileSync } from 'node:fs'
 import { DpsError } from '../base/index.js'
 
 export interface KeeperInit {
-  /** Where the cluster appears. An empty folder. */
+  /** The mount point, which must be an empty folder. */
   folder: string
-  /** The first column of `df`. */
+  /** The name of the mount's source, which `df` shows in its first column. */
   source: string
   isReadOnly: boolean
-  /** Lets other users in. */
+  /** Whether other users may access the mount. */
   allowOther: boolean
-  /** The command that serves the mount, with `/dev/fuse` as descriptors 3 and 5. */
+  /** The command line of the mount server, which receives `/dev/fuse` as descriptors 3 and 5. */
   server: readonly string[]
-  /** Receives what the keeper and the server print. */
+  /** Path of the file that receives the output of the keeper and the server. */
   logPath: string
-  /** Further variables for the server. */
+  /** Additional environment variables for the server. */
   env?: Record<string, string>
 }
 
-/** The descriptor to which the server writes once it answers requests. */
+/** The file descriptor that the server writes to once it is ready for requests. */
 export const READY_FD = 4
-/** The descriptor on which the server gets the mounted `/dev/fuse`. */
+/** The file descriptor on which the server receives the mounted `/dev/fuse`. */
 export const FUSE_FD = 3
-/** A duplicate of `FUSE_FD`. Node.js can't make one itself. */
+/** A duplicate of `FUSE_FD`. The keeper provides it because Node.js can't duplicate descriptors. */
 export const FUSE_READ_FD = 5
-/** The environment variable that tells a server that an earlier one has ended. */
+/** The environment variable that tells a server that it is taking over from one that crashed. */
 export const SUCCESSOR_VARIABLE = 'DPS_MOUNT_SUCCESSOR'
 
-/** Unmounts at the first signal. The server then ends by itself, when the last open file is closed. */
+/**
+ * Shell script that runs the server and restarts it after a crash. On SIGTERM or SIGINT it unmounts
+ * the folder, and the server then exits once the last open file is closed.
+ */
 const KEEP = `
 trap '$unmount "$dir" || $unmount $lazy "$dir"' TERM INT
 tries=0
@@ -65,7 +69,10 @@ dir=$1; shift
 unmount='fusermount3 -u' lazy=-z
 ${KEEP}`
 
-/** Receives the descriptor that `fusermount3` has opened and mounted. The shell can't do that. */
+/**
+ * Perl script that receives the descriptor that `fusermount3` has opened and mounted, and then
+ * starts the keeper. A shell can't receive descriptors over a socket.
+ */
 const MOUNT_AS_USER = `
 use strict; use Socket; use POSIX 'dup2';
 my ($options, $keeper, $dir, @server) = @ARGV;
@@ -86,14 +93,15 @@ exec('/bin/sh', '-c', $keeper, 'dps-mount', $dir, @server);
 `
 
 /**
- * Mounts the folder, starts its server, and resolves when that answers. The keeper outlives this process.
+ * Mounts the folder, starts its server, and resolves once the server is ready. The keeper outlives
+ * this process.
  *
- * @returns the process id of the keeper
- * @throws INTERNAL if mounting fails or the server doesn't start. The message has their output
+ * @returns the keeper's process ID
+ * @throws INTERNAL if mounting fails or the server doesn't start. The message includes their output
  */
 export async function startKeeper(init: KeeperInit): Promise<number> {
   const { O_WRONLY, O_CREAT, O_TRUNC, O_APPEND } = constants
-  // In append mode, because the file may be emptied while it is open.
+  // Use append mode, because the log may be truncated while it is open.
   const log = openSync(init.logPath, O_WRONLY | O_CREAT | O_TRUNC | O_APPEND, 0o600)
   const [command, ...args] = process.getuid?.() === 0 ? rootCommand(init) : userCommand(init)
   const child = spawn(command!, args, {

@@ -1,4 +1,4 @@
-/** Locks of files and ranges. The cluster keeps them, so they count on all machines. */
+/** File locks and byte-range locks. The cluster stores them, so they apply across all machines. */
 import { childController, toDpsError } from '../base/index.js'
 import { Refusal } from './errors.js'
 import type { Inode } from './inodes.js'
@@ -7,24 +7,33 @@ import type { MountedFiles } from './mounted-files.js'
 import type { NodeLink } from './node-link.js'
 import type { LockRequest } from './protocol/request.js'
 
-/** A call that waits for a lock is repeated after this time. */
+/** Timeout, in milliseconds, of one blocking lock call. The call is repeated when it times out. */
 const WAIT_MS = 30_000
-/** The kernel's name for the end of any file. */
+/** The offset that the kernel uses to mean "end of file". */
 const OFFSET_MAX = 2 ** 63
 
 export interface MountLocksComponents {
   link: NodeLink
   files: MountedFiles
   journal: MountJournal
-  /** Resolves when the kernel has forgotten what it knows of a file. */
+  /**
+   * Invalidates the kernel's cached data and attributes of a file, and resolves when that is done.
+   */
   forget(inode: Inode): Promise<void>
 }
 
+/**
+ * Forwards `fcntl` and `flock` locks to the node, and tracks their owners so that closing a file
+ * releases them.
+ */
 export class MountLocks {
   readonly #components: MountLocksComponents
-  /** Owners with locks, by inode. */
+  /** The owners that hold locks, keyed by node ID. */
   readonly #held = new Map<number, Map<string, JournalLock>>()
-  /** By inode. The kernel reports the last `close` after the program has gone on, and the next lock must not overtake it. */
+  /**
+   * Pending lock releases, keyed by node ID. The kernel reports the last `close` asynchronously,
+   * and the program's next lock request must not overtake it.
+   */
   readonly #releasing = new Map<number, Promise<void>>()
   readonly #waiting = new Map<number, AbortController>()
 
@@ -33,7 +42,11 @@ export class MountLocks {
     for (const lock of components.journal.locks()) this.#remember(lock)
   }
 
-  /** @param id of the request, by which waiting can be interrupted */
+  /**
+   * Acquires or releases a lock (`setlk` and `setlkw`). Fails with EAGAIN on a conflict, or with
+   * EDEADLK if waiting would deadlock.
+   * @param id the FUSE request ID, which {@link interrupt} uses to cancel the wait
+   */
   async set(
     inode: Inode,
     request: LockRequest,
@@ -60,7 +73,8 @@ export class MountLocks {
             if (!wait || code !== 'DEADLINE_EXCEEDED') throw error
             return undefined
           })
-        // A reader gets no lock, and programs like SQLite would not read without one.
+        // A read-only user can't take locks. Report success anyway, because programs like SQLite
+        // won't read without a lock.
         if (answer === 'skipped') return
         if (answer === undefined) continue
         if (answer.state === 'refused') throw new Refusal('EAGAIN')
@@ -76,11 +90,11 @@ export class MountLocks {
     const held = { node: inode.node, owner, isFlock, handle, pid }
     this.#remember(held)
     this.#components.journal.addLock(held)
-    // The last owner may have been another machine.
+    // The previous lock owner may have changed the file on another machine.
     if (inode.facts.cid !== cid || inode.facts.sizeBytes !== sizeBytes) await forget(inode)
   }
 
-  /** Returns the lock in the way, or undefined. */
+  /** Returns a lock that conflicts with `request`, or undefined if there is none (`getlk`). */
   async test(inode: Inode, request: LockRequest): Promise<LockRequest | undefined> {
     const { link, files } = this.#components
     await this.#releasing.get(inode.node)
@@ -91,7 +105,7 @@ export class MountLocks {
     if (state === 'held' || conflict === undefined) return undefined
     const { owner, start, end, exclusive } = conflict
     const type = exclusive ? 'write' : 'read'
-    // A process of another machine has no number here.
+    // A process on another machine has no local PID.
     const pid = this.#held.get(inode.node)?.get(owner)?.pid ?? 0
     return { ...request, start, end: end === 0 ? OFFSET_MAX : end - 1, type, pid }
   }
@@ -101,10 +115,11 @@ export class MountLocks {
     const owner = ownerOf(request)
     if (!this.#held.get(inode.node)?.has(owner)) return
     const edited = await files.editLocked(inode)
-    // The node would commit the changes too, but without their time.
+    // Unlocking would commit the changes too, but without their mtime.
     const failure = await edited.sync().catch((error: unknown) => ({ error }))
     if (edited.hasFailed) {
-      // The next owner must not get a part of the changes. Dropping them ends all locks of the file.
+      // The next owner must not see partial changes. Discarding them releases all locks on the
+      // file.
       files.giveUp(inode, edited)
       for (const each of this.#held.get(inode.node)?.keys() ?? []) this.#forget(inode.node, each)
     } else {
@@ -124,14 +139,17 @@ export class MountLocks {
     if (this.#held.get(node)?.size === 0) this.#held.delete(node)
   }
 
-  /** A process that closes any descriptor of a file loses its ranges. */
+  /**
+   * Releases an owner's byte-range locks on a file. POSIX requires this whenever a process closes
+   * any descriptor of the file.
+   */
   async closed(inode: Inode, owner: bigint): Promise<void> {
     if (this.#held.has(inode.node)) await this.#unlockAll(inode, owner, false)
   }
 
   /**
-   * An open file that is closed for the last time loses its `flock`, and its ranges (`F_OFD_SETLK`). The kernel doesn't ask
-   * for the second.
+   * Releases the `flock` and `F_OFD_SETLK` locks of an open file after its last `close`. The kernel
+   * sends no unlock request for the latter.
    */
   async released(inode: Inode, handle: number): Promise<void> {
     const { node } = inode
@@ -140,7 +158,7 @@ export class MountLocks {
     const before = this.#releasing.get(node)
     const releasing = (async () => {
       await before
-      // Nobody is left to get an error.
+      // Errors are ignored, because there is no caller left to report them to.
       for (const { owner, isFlock } of own)
         await this.#unlockAll(inode, BigInt(`0x${owner.slice(1)}`), isFlock).catch(() => {})
     })()
@@ -154,7 +172,10 @@ export class MountLocks {
     return this.#unlock(inode, { ...all, owner, isFlock })
   }
 
-  /** Ends the wait of a request. Returns false if it doesn't wait for a lock. */
+  /**
+   * Cancels a blocked lock request with EINTR. Returns false if the request is not waiting for a
+   * lock.
+   */
   interrupt(id: number): boolean {
     const waiting = this.#waiting.get(id)
     waiting?.abort(new Refusal('EINTR'))
@@ -167,7 +188,10 @@ export class MountLocks {
   }
 }
 
-/** The kernel's numbers are random for each mount, so they differ between all mounts of a node. */
+/**
+ * Formats a lock owner ID for the node. The kernel randomizes owner IDs per mount, so they don't
+ * collide between the mounts of a node.
+ */
 function ownerOf({ owner, isFlock }: Pick<LockRequest, 'owner' | 'isFlock'>): string {
   return `${isFlock ? 'f' : 'p'}${owner.toString(16)}`
 }

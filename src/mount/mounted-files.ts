@@ -1,4 +1,27 @@
-/** The files that programs of this machine have open. */
+/**
+ * Manages the files that local programs have open, from `open` until their changes are committed.
+ *
+ * Opening a file checks with the node for the latest committed version, and changes are committed
+ * when the file is closed or synced, so that other machines don't see partial changes. Append-only
+ * logs are the exception: they are committed periodically, because they are never closed. If
+ * another machine replaces an open file, its handles keep the old content and the path gets a new
+ * inode.
+ *
+ * Committed content is read by CID through `ContentReader`, without a handle on the node. A file
+ * that is being modified has one `EditedContent`, which all local programs share, so they see each
+ * other's writes immediately.
+ *
+ * A commit needs a quorum, which is too slow to wait for on every `close` of a small file. Small
+ * files are therefore written to the journal and committed in the background. If that commit fails,
+ * it is retried from the journal (see save-again.ts).
+ *
+ * Invariants:
+ * - After the last writer's `close` returns, its changes survive a crash of the node or of the
+ *   mount server.
+ * - If any acknowledged write is lost, all existing handles of the file fail with EIO, and later
+ *   opens see the last committed content.
+ * - New changes to a file never overtake an earlier close whose commit is still pending.
+ */
 import { existsSync } from 'node:fs'
 import { DpsError, delay, nowNs, toDpsError } from '../base/index.js'
 import type { FileState, OpenedFile } from '../contract/index.js'
@@ -16,15 +39,21 @@ import { type SaveAgainComponents, saveAgain } from './save-again.js'
 import { seekIn } from './seek.js'
 import type { Tree } from './tree.js'
 
-/** The node closes the files of a client that is silent for a minute. */
+/**
+ * Interval, in milliseconds, between keepalive calls. The node closes a client's files after a
+ * minute without contact.
+ */
 const KEEP_OPEN_MS = 15_000
 
-/** A file with such a name, as `index.lock` of git, may be there to keep other machines out. */
+/**
+ * Matches names that suggest a lock file, such as git's `index.lock`. Such a file may be meant to
+ * exclude other machines.
+ */
 const LOCK_NAME = /lock/i
 
 export interface OpenedHandle {
   handle: number
-  /** See `OPEN`. */
+  /** Flags for the reply to `open`. See `OPEN`. */
   flags: number
 }
 
@@ -34,7 +63,7 @@ export interface NewFile {
   uid: number
   gid: number
   exclusive: boolean
-  /** As for `open`. */
+  /** The flags that the program passed to `open`. */
   flags: number
 }
 
@@ -43,16 +72,18 @@ export interface MountedFilesComponents extends SaveAgainComponents {
   link: NodeLink
   reader: ContentReader
   journal: MountJournal
-  /** Resolves when the kernel has forgotten what it knows of a file. */
+  /**
+   * Invalidates the kernel's cached data and attributes of a file, and resolves when that is done.
+   */
   forget(inode: Pick<Inode, 'node'>): Promise<void>
 }
 
 export interface WrittenData {
-  /** Where the kernel believes that the data belongs. */
+  /** The offset at which the kernel expects the data to be written. */
   offset: number
-  /** It is copied. */
+  /** The bytes to write. They are copied, so the caller may reuse the buffer. */
   data: Buffer
-  /** Adds the data at the end, which other machines may have moved. */
+  /** If true, writes at the current end of the file, which another machine may have moved. */
   appends: boolean
 }
 
@@ -63,6 +94,10 @@ interface EditOptions {
   follows?: boolean
 }
 
+/**
+ * Implements the operations on open files: opening, reading, writing, syncing and closing, and
+ * their recovery after a crash.
+ */
 export class MountedFiles {
   readonly newFiles: NewFiles
   readonly #components: MountedFilesComponents
@@ -72,13 +107,16 @@ export class MountedFiles {
   readonly #journal: MountJournal
   readonly #forget: MountedFilesComponents['forget']
   readonly #handles: OpenHandles
-  /** The content of which the kernel has pages. */
+  /** For each inode, the CID of the content in the kernel's page cache. */
   readonly #cachedCids = new WeakMap<Inode, string>()
-  /** Opening, closing and committing of edited files that has not ended yet. */
+  /** Background opens, closes and commits that are still in progress. */
   readonly #running = new Set<Promise<unknown>>()
-  /** The closed files that could not be committed yet. While there are any, `close` waits, so that programs get the error. */
+  /**
+   * Number of closed files whose commit is being retried. While it is nonzero, `close` waits for
+   * the commit, so that programs see the error.
+   */
   #savingAgain = 0
-  /** Resolves when the kernel has forgotten the files of which a part was lost in a crash. */
+  /** Resolves once the kernel has dropped its cached pages of all files that have lost writes. */
   #forgotten: Promise<unknown> = Promise.resolve()
 
   constructor(components: MountedFilesComponents) {
@@ -93,13 +131,19 @@ export class MountedFiles {
     this.newFiles = new NewFiles({ tree, link }, journal.client)
   }
 
-  /** Continues where a server ended that has crashed. Call it before requests are answered. */
+  /**
+   * Restores the files that were open for writing when the previous server crashed. Must be called
+   * before requests are handled.
+   */
   async recover(): Promise<void> {
     const damaged = await Promise.all(this.#journal.writings().map((each) => this.#recover(each)))
     this.#forgotten = Promise.all(damaged.map((inode) => inode && this.#forget(inode)))
   }
 
-  /** Returns the inode if a part of what programs have written to it is lost. Then they must not go on. */
+  /**
+   * Restores one file that was open for writing. Returns its inode if the kernel's cache must be
+   * invalidated, for example because some writes were lost.
+   */
   async #recover({ node, handle, state }: JournalWriting): Promise<Inode | undefined> {
     const inode = this.#tree.inodes.get(node)
     const isComplete = state === 'sent' || state === 'clean'
@@ -114,7 +158,7 @@ export class MountedFiles {
                 : edit.closeFile({ handle, discard: state !== 'closed' }, options),
             )
             .catch((error) => {
-              // The node has restarted too, or an earlier attempt has closed the file.
+              // The node has restarted too, or an earlier attempt already closed the file.
               if (toDpsError(error).code !== 'FAILED_PRECONDITION') throw error
               return undefined
             })
@@ -124,7 +168,7 @@ export class MountedFiles {
       edited.forgetContent()
       edited.isLocked = this.#journal.locks().some((lock) => lock.node === node)
       edited.staysOpen = edited.isLocked || isRemoved(inode)
-      // Which of them have written is not known any more.
+      // It is no longer known which handles have written, so assume that all writable ones have.
       if (state === 'sent') for (const each of this.#handles.writersOf(inode)) writing.add(each)
       this.finish(inode)
       return undefined
@@ -141,7 +185,11 @@ export class MountedFiles {
     return inode
   }
 
-  /** Gives the node the content that the journal has kept. @returns false if the node refuses it */
+  /**
+   * Writes the content from the journal to the node again.
+   * @returns false if the file can't be reopened, for example because it was removed or the node
+   *   rejects it
+   */
   async #rewrite(inode: Inode, { data, attributes }: JournalContent): Promise<boolean> {
     if (isRemoved(inode)) return false
     const { client } = this.#journal
@@ -154,7 +202,7 @@ export class MountedFiles {
       })
     if (opened === undefined) return false
     if (opened.file?.hasQuota && data.byteLength > 0) {
-      // The journal keeps no open file under a quota.
+      // An open file under a quota is never held in the journal.
       const request = { handle: opened.handle, discard: true }
       await this.#link.call(({ edit }, options) => edit.closeFile(request, options))
       return false
@@ -169,7 +217,7 @@ export class MountedFiles {
     return true
   }
 
-  /** Programs that read a file go on with what another one has closed. */
+  /** Switches a file's open handles over to the content that another program wrote and closed. */
   #followCommit(inode: Inode, state: FileState | undefined): void {
     if (state !== undefined) takeState(inode, state)
     else inode.facts = { ...inode.facts, version: -1 }
@@ -177,21 +225,27 @@ export class MountedFiles {
   }
 
   /**
-   * A part of what programs have written to a file is lost. They get errors from now on, and others that open the file find its
-   * last committed content.
+   * Handles the loss of writes to a file. Its existing handles fail from now on, and later opens
+   * see the last committed content.
    */
   #lose(inode: Inode): void {
     if (inode.opened > 0) this.#handles.damage(inode)
     this.forgetPages(inode)
   }
 
-  /** Lets the kernel forget the bytes that it has of a file. Programs that open a file wait for this. */
+  /**
+   * Invalidates the kernel's cached pages of a file. Later opens wait until the invalidation is
+   * complete.
+   */
   forgetPages(inode: Inode): void {
     this.#cachedCids.delete(inode)
     this.#forgotten = Promise.all([this.#forgotten, this.#forget(inode)])
   }
 
-  /** Drops changes that have failed, although programs still have the file open. So others needn't wait for these. */
+  /**
+   * Discards a file's changes after a failed write, even though programs still have it open, so
+   * that other programs don't have to wait for them to close it.
+   */
   giveUp(inode: Inode, edited: EditedContent): void {
     if (edited.closing !== undefined) return
     if (edited.isKept) this.#components.stranded.add(inode.node)
@@ -206,9 +260,11 @@ export class MountedFiles {
   }
 
   /**
-   * Asks the node for the current content: what another machine has closed before is seen from now on.
+   * Opens an existing file. Checks with the node for the current content, so that the new handle
+   * sees everything that other machines closed earlier.
    *
-   * @throws ESTALE if programs here go on with an older content. Then the kernel looks the name up again.
+   * @throws ESTALE if local programs still use an older version through this inode. The kernel then
+   *   looks the name up again.
    */
   async open(inode: Inode, flags: number): Promise<OpenedHandle> {
     if (inode.edited?.hasFailed) this.giveUp(inode, inode.edited)
@@ -222,14 +278,14 @@ export class MountedFiles {
       if (!isEdited) await this.#forgetOlder(inode, sizeBytes)
       return this.#opened(inode, this.#handles.add(inode, flags))
     }
-    // From now on the file isn't closed by others.
+    // Register the handle first, so that no other program's `close` closes the file on the node.
     const handle = this.#handles.add(inode, flags)
     const truncates = (flags & OPEN_FLAG.truncate) !== 0
     let isDirect: boolean
     try {
       const edited = await this.edit(inode, { truncatesWith: truncates ? handle : undefined })
       isDirect = mayBeShared(flags) && !(await this.#claimMapping(inode, edited))
-      // Changes that were being committed have failed meanwhile.
+      // A commit that was in progress has failed in the meantime.
       if (this.#handles.isDamaged({ node: inode.node, handle })) throw new Refusal('ESTALE')
     } catch (error) {
       this.release(handle)
@@ -239,7 +295,10 @@ export class MountedFiles {
     return this.#opened(inode, handle, isDirect)
   }
 
-  /** @returns false if a program on another machine may have mapped the file into its memory */
+  /**
+   * Acquires the mapping claim, which allows shared memory mappings of the file on this mount.
+   * @returns false if a program on another machine may have memory-mapped the file
+   */
   async #claimMapping(inode: Inode, edited: EditedContent): Promise<boolean> {
     if (edited.mayMap) return true
     await (edited.isKept ? edited.sync() : edited.flush())
@@ -248,7 +307,7 @@ export class MountedFiles {
       edit.claimMapping({ handle }, options),
     )
     edited.mayMap = isGranted
-    // Another machine has created it at the same time.
+    // Another machine created the file concurrently.
     if (file !== undefined && file.sizeBytes > 0 && edited.whole?.byteLength === 0) {
       edited.forgetContent()
       takeState(inode, file)
@@ -259,9 +318,9 @@ export class MountedFiles {
   }
 
   /**
-   * Lets the kernel forget a content that another machine has replaced.
+   * Invalidates the kernel's cache of a file if another machine has replaced its content.
    *
-   * @param sizeBytes the size that the kernel knows
+   * @param sizeBytes the file size that the kernel has cached
    */
   async #forgetOlder(inode: Inode, sizeBytes: number): Promise<void> {
     const { cid, sizeBytes: newBytes } = inode.facts
@@ -271,6 +330,10 @@ export class MountedFiles {
     await this.#forget(inode)
   }
 
+  /**
+   * Creates a file in `parent` and opens it. While a program is filling the folder with many files,
+   * creation on the node may be deferred until the file is closed.
+   */
   async create(
     parent: Inode,
     { name, flags, ...attributes }: NewFile,
@@ -304,7 +367,11 @@ export class MountedFiles {
     }
   }
 
-  /** @param isDirect passes by the kernel's cache. The kernel then refuses to map the file as shared memory */
+  /**
+   * Chooses the caching flags for a newly opened handle.
+   * @param isDirect bypasses the page cache, which also makes the kernel reject shared memory
+   *   mappings of the file
+   */
   #opened(inode: Inode, handle: number, isDirect = false): OpenedHandle {
     if (isDirect) return { handle, flags: OPEN.directIo }
     const { cid } = inode.facts
@@ -314,11 +381,13 @@ export class MountedFiles {
   }
 
   /**
-   * Opens a file at the node for changes. All programs share this handle.
+   * Opens a file for writing on the node, unless it is already open. All local programs share the
+   * resulting handle.
    *
-   * @param options.truncatesWith the handle of a program that empties the file
-   * @param options.follows goes on with the current content, also if other programs have opened an older one
-   * @throws ESTALE if they have
+   * @param options.truncatesWith truncates the file on behalf of this FUSE handle
+   * @param options.follows switches to the current content, even if other programs have an older
+   *   version open
+   * @throws ESTALE if other programs have an older version open and `follows` is not set
    */
   async edit(
     inode: Inode,
@@ -329,7 +398,8 @@ export class MountedFiles {
       if (truncatesWith !== undefined) await this.#truncate(known, truncatesWith)
       return known
     }
-    // First the node must know that the file was closed. Otherwise others could see the next changes too early.
+    // The node must see the close first. Otherwise, other clients could see the next changes too
+    // early.
     await known?.closeSent
     if (known?.isKept) await known.closed().catch((error) => this.#throwIfPending(inode, error))
     const path = this.#tree.pathOf(inode)
@@ -347,7 +417,7 @@ export class MountedFiles {
     const edited = this.#attach(inode, opened)
     if (truncate) {
       edited.writing.add(truncatesWith)
-      // Also if it was empty before.
+      // Truncation updates the mtime even if the file was already empty.
       const mtimeNs = nowNs()
       edited.setAttributes({ mtimeNs })
       inode.facts = { ...inode.facts, mtimeNs, ctimeNs: mtimeNs }
@@ -355,12 +425,18 @@ export class MountedFiles {
     return edited
   }
 
-  /** New changes must not overtake a closed content that is still on its way. */
+  /**
+   * Rethrows `error` if the file's close is still pending, because new operations must not overtake
+   * that commit.
+   */
   #throwIfPending({ edited }: Inode, error: unknown): void {
     if (edited?.closing !== undefined) throw error
   }
 
-  /** Programs may still lock a removed file that they have open, and that needs a handle of the node. */
+  /**
+   * Prepares a file for removal. If programs have it open, keeps a handle open on the node, which
+   * they need in order to lock the removed file.
+   */
   async beforeRemoval(inode: Inode | undefined): Promise<void> {
     await inode?.edited?.introduce()
     if (inode === undefined || inode.opened === 0) return
@@ -369,7 +445,7 @@ export class MountedFiles {
       return
     }
     await inode.edited?.closed().catch(() => {})
-    // As for a second program: those that read it keep their content.
+    // Count this as a second program, so that existing readers keep their version of the content.
     inode.opened++
     const edited = await this.edit(inode).catch(() => undefined)
     inode.opened--
@@ -379,7 +455,10 @@ export class MountedFiles {
     this.finish(inode)
   }
 
-  /** A program here has removed or replaced the file, so its closed content is no longer wanted. */
+  /**
+   * Drops a file's uncommitted content from the journal, after a local program has removed or
+   * replaced the file.
+   */
   removed({ node }: Inode): void {
     this.#journal.dropKept(node)
   }
@@ -393,11 +472,14 @@ export class MountedFiles {
     this.inBackground(this.#link.call(({ edit }, options) => edit.closeFile({ handle }, options)))
   }
 
-  /** For a lock: the owner before may have been another machine, so the file has the current content from now on. */
+  /**
+   * Opens a file on the node for locking. Switches to the current content, because the previous
+   * lock owner may have changed it on another machine.
+   */
   async editLocked(inode: Inode): Promise<EditedContent> {
     const edited = await this.edit(inode, { follows: true })
     edited.isLocked = true
-    // A lock counts only while the file is open.
+    // A lock is only held while the node's handle is open.
     edited.staysOpen = true
     edited.forgetContent()
     if (edited.isKept) await edited.sync()
@@ -407,7 +489,7 @@ export class MountedFiles {
   #attach(inode: Inode, opened: NewHandle): EditedContent {
     const known = inode.edited
     if (known !== undefined && known.closing === undefined) {
-      // Two programs have opened it at the same time.
+      // Two programs opened the file concurrently.
       known.otherHandles.push(opened.handle)
       return known
     }
@@ -430,6 +512,10 @@ export class MountedFiles {
     return edited
   }
 
+  /**
+   * Reads up to `size` bytes at `offset` from an open file, including local changes that are not
+   * committed yet. Returns synchronously if the bytes are in memory.
+   */
   read(open: FileReference, offset: number, size: number): Buffer[] | Promise<Buffer[]> {
     const { inode, position } = this.#handles.get(open)
     if (inode.facts.version < 0) {
@@ -440,7 +526,7 @@ export class MountedFiles {
       return this.#reader.read(inode.facts, offset, size, position)
     const { whole } = edited
     if (whole !== undefined) return [whole.subarray(offset, offset + size)]
-    // The node doesn't know the handle any more, but soon the new content.
+    // The node's handle is no longer valid, so wait for the commit and read the new content.
     if (edited.closing !== undefined) {
       const again = () => this.read(open, offset, size)
       return edited
@@ -452,7 +538,7 @@ export class MountedFiles {
       (bytes) => [bytes],
       (error) => {
         if (edited.hasFailed || toDpsError(error).code !== 'FAILED_PRECONDITION') throw error
-        // The node was restarted after everything was committed.
+        // The node restarted after all changes were committed.
         if (inode.edited === edited) inode.edited = undefined
         this.#journal.endWriting(edited.handle)
         return this.read(open, offset, size)
@@ -460,6 +546,10 @@ export class MountedFiles {
     )
   }
 
+  /**
+   * Writes data to an open file. Returns undefined if the data was buffered immediately, or a
+   * promise if the program has to wait.
+   */
   write(open: FileReference, written: WrittenData): Promise<void> | undefined {
     const { inode } = this.#handles.get(open)
     const { edited } = inode
@@ -474,12 +564,13 @@ export class MountedFiles {
     const sizeBytes = Math.max(inode.facts.sizeBytes, at + data.byteLength)
     const mtimeNs = edited.mtimeNs!
     inode.facts = { ...inode.facts, sizeBytes, mtimeNs, ctimeNs: mtimeNs }
-    // The kernel now has the data in the wrong place. It forgets this after the answer.
+    // The kernel has cached the data at the wrong offset. The invalidation takes effect after the
+    // reply.
     if (at !== offset) void this.#forget(inode)
     return accepted
   }
 
-  /** Changes the file for a program that has it open. */
+  /** Runs `work`, a modification on the node, on behalf of a program that has the file open. */
   async change(
     open: FileReference,
     work: Parameters<EditedContent['change']>[0],
@@ -490,13 +581,16 @@ export class MountedFiles {
     return edited
   }
 
+  /** Truncates or extends an open file to `sizeBytes` (`ftruncate`). */
   async resizeOpen(open: FileReference, sizeBytes: number): Promise<void> {
     const edited = await this.edit(this.inodeOf(open))
     edited.writing.add(open.handle)
     await edited.resize(sizeBytes)
   }
 
-  /** Runs `work` on a file that may not be open, and leaves it as it was. */
+  /**
+   * Runs `work` with the file temporarily open for writing, whether or not a program has it open.
+   */
   async editBriefly(inode: Inode, work: (edited: EditedContent) => Promise<void>): Promise<void> {
     await this.#forgotten
     inode.opened++
@@ -511,10 +605,11 @@ export class MountedFiles {
   }
 
   /**
-   * Each `close` of a program, also of a duplicate. Reports writes that have failed. Afterwards, the changes survive a crash of
-   * the node or the server: a small file is in the journal, and another one is committed.
+   * Handles each `close` by a program, including that of a duplicated descriptor, and reports
+   * failed writes. Afterwards, the changes survive a crash of the node or the mount server: a small
+   * file is in the journal, and any other file is committed.
    *
-   * @param pid the thread that closes it
+   * @param pid the thread that is closing the file
    */
   async flush(open: FileReference, pid = 0): Promise<void> {
     const { inode, writes } = this.#handles.get(open)
@@ -523,11 +618,11 @@ export class MountedFiles {
     const { writing } = edited
     if (this.#tree.isStrict && writing.has(open.handle)) return await edited.sync()
     await edited.flushUnlessSmall()
-    // Writes of other programs are committed when those close the file.
+    // Writes by other programs are committed when those programs close the file.
     const isLast = writing.has(open.handle) ? writing.size === 1 : writes && writing.size === 0
     if (!isLast || inode.parent === undefined) return
     if (isRemoved(inode)) {
-      // Another machine has removed the folder, and could not see this file in it.
+      // Another machine removed the folder, because it could not see this new file in it.
       if (inode.facts.version === 0) throw new Refusal('ESTALE')
       return
     }
@@ -536,7 +631,10 @@ export class MountedFiles {
     if (!isOtherProcess(inode.writerPid, pid)) await edited.sync()
   }
 
-  /** @returns false unless the whole content was in memory, and is in the journal now */
+  /**
+   * Writes a file's entire content to the journal.
+   * @returns false if the file can't be journaled or the journal can't be written
+   */
   #keep({ node, facts }: Inode, edited: EditedContent): boolean {
     const kept = edited.keep()
     if (kept === undefined) return false
@@ -544,20 +642,27 @@ export class MountedFiles {
     return this.#journal.flush()
   }
 
-  /** Resolves when new attributes of an edited file are as safe as its content. */
+  /** Makes the new attributes of a file that is open for writing as durable as its content. */
   async attributesChanged(inode: Inode, edited: EditedContent): Promise<void> {
     if (edited.isKept && this.#keep(inode, edited)) return
     if (edited.writing.size === 0) await edited.sync()
   }
 
-  /** Resolves when the closed files of a folder are committed. */
+  /**
+   * Commits the files in a folder that programs have closed, and resolves when that is done
+   * (`fsyncdir`).
+   */
   async syncFolder({ children }: Inode): Promise<void> {
     const files = [...(children?.values() ?? [])].flatMap(({ edited }) => edited ?? [])
     const closed = files.filter(({ isKept, writing }) => isKept || writing.size === 0)
     await Promise.all(closed.map((edited) => edited.sync()))
   }
 
-  /** @returns the next data or hole. @throws ENXIO if there is none */
+  /**
+   * Finds the next data or hole at or after `offset` (`SEEK_DATA` and `SEEK_HOLE`).
+   * @returns its offset
+   * @throws ENXIO if there is none
+   */
   async seek(open: FileReference, offset: number, hole: boolean): Promise<number> {
     const inode = this.inodeOf(open)
     if (inode.facts.version < 0) await this.#tree.refresh(inode)
@@ -567,16 +672,17 @@ export class MountedFiles {
     return Math.min(found, sizeBytes)
   }
 
-  /** The inode of an open file. */
+  /** Returns the inode of an open file. */
   inodeOf(open: FileReference): Inode {
     return this.#handles.get(open).inode
   }
 
+  /** Commits the changes to an open file, if there are any (`fsync`). */
   async sync(open: FileReference): Promise<void> {
     await this.#handles.get(open).inode.edited?.sync()
   }
 
-  /** After the last `close`. The commit goes on in the background. */
+  /** Releases a handle after its last `close`. The commit continues in the background. */
   release(handle: number): void {
     const inode = this.#handles.remove(handle)
     if (inode === undefined) return
@@ -584,7 +690,10 @@ export class MountedFiles {
     this.finish(inode)
   }
 
-  /** Commits the changes of a file, unless a program is still writing. The last one that writes closes it at the node. */
+  /**
+   * Commits a file's changes in the background, unless a program is still writing. Also closes the
+   * node's handle once no program needs it.
+   */
   finish(inode: Inode): void {
     const { edited, opened, writers } = inode
     if (edited === undefined || edited.closing !== undefined || edited.writing.size > 0) return
@@ -596,7 +705,7 @@ export class MountedFiles {
       // The next mount of this folder finds the file in the journal.
       if (!isCommitted && this.#link.signal?.aborted) return
       this.#journal.endWriting(edited.handle)
-      // A program may have opened the file again.
+      // A program may have reopened the file.
       if (inode.edited !== edited) return
       this.#journal.dropKept(inode.node)
       inode.edited = undefined
@@ -604,7 +713,7 @@ export class MountedFiles {
         this.#cachedCids.set(inode, inode.facts.cid)
         this.#handles.recordContent(inode)
       } else {
-        // The cluster still has the content before.
+        // The cluster still has the previous content.
         inode.facts = { ...inode.facts, version: -1 }
         inode.freshUntil = 0
         this.#lose(inode)
@@ -620,26 +729,31 @@ export class MountedFiles {
     })
     closing.then(
       () => ended(!edited.hasFailed || edited.savingAgain !== undefined),
-      // If the node was restarted, it has everything that was committed before.
+      // If the node restarted, it still has everything that was already committed.
       () => ended(!edited.hasFailed && !edited.isChanged),
     )
     this.inBackground(closing)
   }
 
-  /** {@link settled} waits for this work too. Its errors are dropped. */
+  /**
+   * Registers background work for {@link settled} to wait for. Errors from the work are ignored.
+   */
   inBackground(work: Promise<unknown>): void {
     const running = work.catch(() => {})
     this.#running.add(running)
     void running.then(() => this.#running.delete(running))
   }
 
-  /** Resolves when the files that were closed until now are committed. */
+  /** Waits for the pending commits of all files that have been closed so far. */
   async settled(): Promise<void> {
     await Promise.all(this.#running)
     await this.#components.stranded.settled()
   }
 
-  /** Keeps the files open at the node. Ends with the link. */
+  /**
+   * Sends periodic keepalives, so that the node keeps this mount's files open. Runs until the node
+   * link is stopped.
+   */
   async keepOpen(): Promise<void> {
     const { signal } = this.#link
     while (!signal.aborted) {
@@ -649,8 +763,9 @@ export class MountedFiles {
   }
 
   /**
-   * Tells the node that this mount lives, and commits logs. A program never closes its log, and each state of it is
-   * complete. Other files are only committed when they are closed or synced, because others must not see a part of the changes.
+   * Sends a keepalive to the node, and commits files that are only being appended to. A program
+   * never closes its log, and every state of a log is consistent. Other files are only committed on
+   * close or sync, because other machines must not see partial changes.
    */
   async tend(): Promise<void> {
     const edited = [...this.#handles.edited()].flatMap((inode) => inode.edited ?? [])
@@ -665,15 +780,19 @@ export class MountedFiles {
 }
 
 /**
- * Whether programs may talk to each other through this file, as those of a database do. Who creates a new file or empties one
- * works alone.
+ * Checks whether the open flags suggest that programs may communicate through the file, as database
+ * processes do. A program that exclusively creates or truncates a file is assumed to be its only
+ * user.
  */
 function mayBeShared(flags: number): boolean {
   const { accessMode, readWrite, exclusive, truncate, append } = OPEN_FLAG
   return (flags & accessMode) === readWrite && (flags & (exclusive | truncate | append)) === 0
 }
 
-/** Whether the writer still runs, and the closer is not its process: for example a child that has inherited the file. */
+/**
+ * Checks whether a file is being closed by a different process than its writer, which is still
+ * running. This happens, for example, when a child process has inherited the descriptor.
+ */
 function isOtherProcess(writer: number | undefined, closer: number): boolean {
   if (!writer || !closer || writer === closer) return false
   return existsSync(`/proc/${writer}`) && !existsSync(`/proc/${closer}/task/${writer}`)

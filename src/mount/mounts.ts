@@ -1,19 +1,25 @@
-/** The mounts of this machine. */
+/** Lists and unmounts the mounts on this machine. */
 import { execFile } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { DpsError, parseMountTable } from '../base/index.js'
 
 export interface MountedFolder {
   folder: string
-  /** The path of the cluster. */
+  /** The cluster path that is mounted. */
   path: string
   isReadOnly: boolean
 }
 
-/** The beginning of the first column of `df`. The path of the cluster follows. */
+/**
+ * Prefix of a mount's source name, which `df` shows in its first column. The mounted cluster path
+ * follows it.
+ */
 export const SOURCE_PREFIX = 'dps:'
 
-/** Lists the clusters that are mounted. @param table in the format of `/proc/self/mountinfo`, see proc(5) */
+/**
+ * Lists the cluster folders that are mounted on this machine.
+ * @param table a mount table in the format of `/proc/self/mountinfo`; see proc(5)
+ */
 export function listMounts(table = readFileSync('/proc/self/mountinfo', 'utf8')): MountedFolder[] {
   return parseMountTable(table)
     .filter(({ type }) => type === 'fuse.dps')
@@ -25,11 +31,15 @@ export function listMounts(table = readFileSync('/proc/self/mountinfo', 'utf8'))
 }
 
 export interface UnmountOptions {
-  /** Also while files are open. They stay usable until they are closed. */
+  /** Unmounts even if files are open. They remain usable until they are closed. */
   isLazy?: boolean
 }
 
-/** @throws FAILED_PRECONDITION while programs use the folder, INTERNAL for any other failure */
+/**
+ * Unmounts a folder, using `umount` as root and `fusermount3` otherwise.
+ * @throws FAILED_PRECONDITION if a program is using the folder
+ * @throws INTERNAL for any other failure
+ */
 export async function unmount(
   folder: string,
   { isLazy = false }: UnmountOptions = {},

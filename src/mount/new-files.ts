@@ -1,6 +1,7 @@
 /**
- * New files of a folder that a program is filling, as `tar` does. The node gets them when they are closed, many in one call.
- * So the program doesn't wait for an answer for each file.
+ * Batches the creation of files in a folder that a program is filling, as `tar` does. The files are
+ * sent to the node after they are closed, many per call, so the program doesn't wait for a round
+ * trip per file.
  */
 import { delay, nowNs, toDpsError } from '../base/index.js'
 import type { FileState, OpenedFile } from '../contract/index.js'
@@ -10,15 +11,18 @@ import type { NodeLink } from './node-link.js'
 import type { Tree } from './tree.js'
 
 /**
- * After this many new files, a folder counts as being filled. A program that makes a single file, for example as a lock, is told
- * by the node if another one was faster.
+ * Number of new files in a folder after which batching starts. Earlier files are created on the
+ * node immediately, so that a program that creates a single file, such as a lock file, learns if it
+ * lost a race.
  */
 const FILLING = 4
 const CALLS_AT_ONCE = 2
-/** Of one call. */
+/** Maximum number of files in one batched call. */
 const FILES_MAX = 128
 const BYTES_MAX = 512 * 1024
-/** Time until this mount knows that another machine has moved a folder. */
+/**
+ * Time, in milliseconds, to wait for this mount to learn that another machine has moved a folder.
+ */
 const MOVED_MS = 250
 
 type NewFile = Pick<OpenedFile, 'handle' | 'created' | 'file'> & { unsent: UnsentFile }
@@ -31,15 +35,19 @@ interface ClosedFile {
   failed(error: unknown): void
 }
 
+/** Detects folders that are being filled, and saves their new files in batches. */
 export class NewFiles {
   readonly #tree: Tree
   readonly #link: NodeLink
   readonly #client: string
-  /** The files that were created in each folder since an entry has left it, and when the node was last asked. */
+  /**
+   * For each folder, the number of files created since an entry was last removed or renamed, and
+   * the time when the node last created one.
+   */
   readonly #filling = new WeakMap<Inode, { files: number; askedMs: number }>()
   #waiting: ClosedFile[] = []
   readonly #calls = new Set<Promise<void>>()
-  /** Number of folders that are being moved. */
+  /** Number of folder moves in progress. */
   #moving = 0
   #nextHandle = -1
 
@@ -49,22 +57,31 @@ export class NewFiles {
     this.#client = client
   }
 
-  /** Call it when the node has created a file. */
+  /**
+   * Records that the node has created a file in `folder`, which counts towards the threshold for
+   * batching.
+   */
   created(folder: Inode, hasQuota: boolean): void {
     const known = this.#filling.get(folder)
     const askedMs = performance.now()
     const isRecent = known !== undefined && askedMs - known.askedMs < FRESH_MS
-    // With a quota, the program must be told if there is no room.
+    // Never batch under a quota, because the program must get an error if its data doesn't fit.
     const files = hasQuota ? 0 : (isRecent ? known.files : 0) + 1
     this.#filling.set(folder, { files, askedMs })
   }
 
-  /** Call it when an entry leaves the folder: many programs write a file under another name first. */
+  /**
+   * Stops batching in `folder` after an entry was removed or renamed, because many programs write a
+   * file under a temporary name first.
+   */
   left(folder: Inode): void {
     this.#filling.delete(folder)
   }
 
-  /** Returns a file that the node needn't know yet, or undefined if it must be asked. */
+  /**
+   * Starts a new file without contacting the node. Returns undefined if batching doesn't apply, in
+   * which case the node must create the file.
+   */
   async begin(
     folder: Inode,
     name: string,
@@ -137,7 +154,7 @@ export class NewFiles {
       const saved = await this.#call(files)
       for (const [i, { done }] of files.entries()) done(saved[i]!)
     } catch (error) {
-      // No file can be saved, or an unknown one of them was refused.
+      // Either no file can be saved, or one of them was rejected and it is unknown which.
       if (toDpsError(error).code === 'UNAVAILABLE') for (const { failed } of files) failed(error)
       else await Promise.all(files.map((file) => this.#saveAlone(file)))
     }
@@ -173,7 +190,10 @@ export class NewFiles {
     return answer.files
   }
 
-  /** Moves a folder while no call contains a path in it. */
+  /**
+   * Runs `move`, which moves a folder, while no batch is in flight, because a batch could contain
+   * paths in that folder.
+   */
   async whileIdle<T>(move: () => Promise<T>): Promise<T> {
     this.#moving++
     try {

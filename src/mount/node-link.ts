@@ -1,42 +1,64 @@
-/** Calls the node, and waits for it while it restarts. */
+/** The mount's connection to the node. Calls are retried while the node restarts. */
 import { type AbortOptions, childController, DpsError, delay, toDpsError } from '../base/index.js'
 import type { ApiClient } from '../client/index.js'
 import { Refusal } from './errors.js'
 
-/** Calls fail after this time without a node. Programs then get EIO. */
+/**
+ * Time, in milliseconds, that a call waits for the node to come back. After that, the call fails
+ * and the program gets EIO.
+ */
 export const NODE_TIMEOUT_MS = 30_000
 const RETRY_MS = 100
-/** One attempt. A node without a majority answers after about 10 seconds. */
+/**
+ * Timeout, in milliseconds, of a single attempt. A node without a quorum responds after about 10
+ * seconds.
+ */
 const CALL_MS = 60_000
 
 export interface NodeLinkInit {
   /**
-   * Returns a client of the running node, or undefined if none runs.
+   * Connects to the running node. Resolves to undefined if no node is running.
    *
-   * @param onStale for the client, if it may read without a quorum
+   * @param onStale the callback to give to the client, if it is allowed to read without a quorum
    */
   connect(onStale: (since: string) => void): Promise<ApiClient | undefined>
-  /** @default 30_000 */
+  /**
+   * Maximum time, in milliseconds, that a call waits for the node.
+   * @default 30_000
+   */
   maxWaitMs?: number
 }
 
-/** An attempt may also take long because a connection or a proxy waits for a node that is gone. */
+/**
+ * Maximum number of slow attempts that may extend a call's deadline. An attempt can also be slow
+ * because a connection or proxy is waiting for a node that is gone.
+ */
 const LONG_ATTEMPTS_MAX = 3
 
 export interface CallAttempt {
   signal: AbortSignal
   timeoutMs: number
-  /** An earlier attempt may have taken effect, but its answer was lost. */
+  /**
+   * Whether this is a retry. An earlier attempt may have taken effect even though its response was
+   * lost.
+   */
   isRepeated: boolean
 }
 
+/** A shared API client for the node that reconnects and retries when the node is unreachable. */
 export class NodeLink {
-  /** Set by each answer that a node without a quorum gives: changes after `since` (ISO 8601) may be missing. Always a new object. */
+  /**
+   * Set by each response from a node without a quorum: changes after `since` (ISO 8601) may be
+   * missing. Each response creates a new object, so callers can compare by identity.
+   */
   lastStale: { since: string } | undefined
   readonly #init: NodeLinkInit
   readonly #stopped = childController()
   #client: Promise<ApiClient | undefined> | undefined
-  /** Why a node that runs can't be used, for example because it has another format. */
+  /**
+   * The error from the last attempt to connect, for example because the running node uses a
+   * different format.
+   */
   #connectError: unknown
 
   constructor(init: NodeLinkInit) {
@@ -44,9 +66,9 @@ export class NodeLink {
   }
 
   /**
-   * Calls the node, and repeats the call if the node was stopped meanwhile.
+   * Runs `work` against the node, and retries it if the node has stopped or is unreachable.
    *
-   * @throws UNAVAILABLE after 30 seconds without a node
+   * @throws UNAVAILABLE if no node is reachable for 30 seconds
    */
   async call<T>(
     work: (client: ApiClient, attempt: CallAttempt) => Promise<T>,
@@ -70,7 +92,8 @@ export class NodeLink {
             const error = toDpsError(thrown)
             if (!isNodeAway(error) || signal.aborted) throw error
             isRepeated = true
-            // The node was there for all that time, as on a slow line. The wait for it begins only now.
+            // The node was reachable during that time, for example over a slow link, so the wait
+            // for it only starts now.
             if (
               performance.now() - startMs > NODE_TIMEOUT_MS &&
               ++longAttempts <= LONG_ATTEMPTS_MAX
@@ -91,7 +114,10 @@ export class NodeLink {
     }
   }
 
-  /** Returns the client of the running node. All calls share it. */
+  /**
+   * Returns the client that all calls share, connecting first if necessary. Resolves to undefined
+   * if the node can't be reached.
+   */
   async client(): Promise<ApiClient | undefined> {
     this.#connectError = undefined
     this.#client ??= this.#init.connect((since) => {
@@ -106,17 +132,18 @@ export class NodeLink {
     return client
   }
 
-  /** Ends all calls. */
+  /** Cancels all calls and closes the client. */
   stop(): void {
     this.#stopped.abort(new DpsError('CANCELLED', 'the folder was unmounted'))
     void this.#client?.then((client) => client?.close())
   }
 
+  /** A signal that is aborted when the link is stopped. */
   get signal(): AbortSignal {
     return this.#stopped.signal
   }
 
-  /** The next call looks for the node again, because its address may have changed. */
+  /** Drops a client, so that the next call locates the node again. Its address may have changed. */
   #forget(client: ApiClient): void {
     const known = this.#client
     if (known === undefined) return
@@ -128,7 +155,10 @@ export class NodeLink {
   }
 }
 
-/** Whether the node was stopped, and not only a part of its cluster is away. */
+/**
+ * Checks whether an error means that the node itself has stopped, rather than that part of its
+ * cluster is offline.
+ */
 function isNodeAway({ code, reason }: DpsError): boolean {
   if (reason === 'NODE_UNREACHABLE' || reason === 'NODE_STOPPING') return true
   return code === 'CANCELLED' || code === 'UNAUTHENTICATED'

@@ -1,11 +1,13 @@
-/** Sends notices to the kernel. */
+/** Sends cache invalidation notices to the kernel. */
 import { Worker } from 'node:worker_threads'
 import { encodeNotice, type KernelNotice } from './protocol/answers.js'
 
 /**
- * Sending a notice can block, and requests must be answered meanwhile. So this thread does nothing else.
+ * Source code of the worker thread that writes the notices. It needs its own thread because a write
+ * can block, and requests must still be handled in the meantime.
  *
- * An error means that the kernel doesn't know the file or name, and has nothing to forget.
+ * Write errors are ignored. They mean that the kernel doesn't know the file or name, so there is
+ * nothing to invalidate.
  */
 const WORKER_SOURCE = `
 const { writeSync } = require('node:fs')
@@ -15,10 +17,11 @@ parentPort.on('message', (notices) => {
   parentPort.postMessage(notices.length)
 })`
 
+/** Writes notices to `/dev/fuse` from a worker thread, in order and in batches. */
 export class Notifier {
   readonly #worker: Worker
   #queue: Buffer[] = []
-  /** Called when the notices of the queue are sent. */
+  /** Callbacks to run once the queued notices have been sent. */
   #waiting: (() => void)[] = []
   #sending: (() => void)[] | undefined
 
@@ -38,12 +41,13 @@ export class Notifier {
     })
   }
 
+  /** Queues a notice without waiting for the kernel to process it. */
   send(notice: KernelNotice): void {
     this.#queue.push(encodeNotice(notice))
     this.#flush()
   }
 
-  /** Resolves when the kernel has done what the notice says. */
+  /** Sends a notice, and resolves once the kernel has processed it. */
   async sent(notice: KernelNotice): Promise<void> {
     await new Promise<void>((done) => {
       this.#waiting.push(done)
@@ -51,7 +55,7 @@ export class Notifier {
     })
   }
 
-  /** Sends everything that has collected while the last batch was sent. */
+  /** Sends all queued notices as one batch, unless a batch is already in flight. */
   #flush(): void {
     if (this.#sending !== undefined || this.#queue.length === 0) return
     this.#sending = this.#waiting

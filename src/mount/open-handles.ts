@@ -1,4 +1,7 @@
-/** The handles that programs of this machine have. They stay valid after a crash of the server. */
+/**
+ * The file handles that local programs have open. They remain valid after a crash of the mount
+ * server.
+ */
 import type { ReadPosition } from './content-reader.js'
 import { Refusal } from './errors.js'
 import type { Inode } from './inodes.js'
@@ -10,28 +13,33 @@ export interface MountedFile {
   readonly inode: Inode
   readonly position: ReadPosition
   readonly writes: boolean
-  /** Each write is added at the end, as programs do that write a log. */
+  /** Whether the file was opened with `O_APPEND`, as is typical for logs. */
   readonly appends: boolean
 }
 
-/** An open file, as the kernel names it in its requests. */
+/** Identifies an open file in the kernel's requests. */
 export interface FileReference {
   node: number
   handle: number
 }
 
 /**
- * Handles of a server that has crashed must not be confused with those of its successor. Microseconds since the start of
- * the machine, because a clock can be set back.
+ * Returns the first handle number for this server, chosen so that it can't collide with the handles
+ * of a crashed predecessor. It is the number of microseconds since boot, because the wall clock can
+ * go backwards.
  */
 export function firstHandle(): number {
   return Number(process.hrtime.bigint() / 1000n)
 }
 
+/**
+ * The table of open file handles. It is recorded in the journal, and restored from there after a
+ * crash.
+ */
 export class OpenHandles {
   readonly #journal: MountJournal
   readonly #files = new Map<number, MountedFile>()
-  /** By inode: earlier handles than this one must fail, because writes were lost. */
+  /** For each inode that has lost writes, the first valid handle. Earlier handles must fail. */
   readonly #damaged: Map<number, number>
   #next = firstHandle()
 
@@ -52,7 +60,10 @@ export class OpenHandles {
     if (file.writes) file.inode.writers++
   }
 
-  /** @param flags of `open` */
+  /**
+   * Allocates and returns a handle for an inode.
+   * @param flags the flags that the program passed to `open`
+   */
   add(inode: Inode, flags: number): number {
     const handle = this.#next++
     const file = { inode, writes: writesWith(flags), appends: (flags & OPEN_FLAG.append) !== 0 }
@@ -67,17 +78,25 @@ export class OpenHandles {
     this.#journal.addOpen({ node: inode.node, handle, writes, appends, content })
   }
 
-  /** Call it when the content is committed: after a crash, the programs that have the file open go on with it. */
+  /**
+   * Journals the inode's current content for all of its handles, so that they read it after a
+   * crash. Call this after each commit.
+   */
   recordContent(inode: Inode): void {
     if (inode.opened === 0) return
     for (const [handle, file] of this.#files) if (file.inode === inode) this.#record(handle, file)
   }
 
+  /** Checks whether a handle was opened before its file lost writes. */
   isDamaged({ node, handle }: FileReference): boolean {
     return handle < (this.#damaged.get(node) ?? 0)
   }
 
-  /** @throws EIO if writes to this file were lost @throws ESTALE for an unknown handle */
+  /**
+   * Returns the open file for a handle.
+   * @throws EIO if writes to the file were lost
+   * @throws ESTALE if the handle is unknown
+   */
   get(open: FileReference): MountedFile {
     const { handle } = open
     if (this.isDamaged(open)) throw new Refusal('EIO')
@@ -86,6 +105,7 @@ export class OpenHandles {
     return file
   }
 
+  /** Removes a handle and returns its inode, or undefined if the handle is unknown. */
   remove(handle: number): Inode | undefined {
     const file = this.#files.get(handle)
     if (file === undefined) return undefined
@@ -96,22 +116,29 @@ export class OpenHandles {
     return file.inode
   }
 
-  /** Lets all handles fail that programs have now, because the file has lost a part of what they have written. */
+  /**
+   * Invalidates all current handles of a file, because some of the data written to it has been
+   * lost.
+   */
   damage({ node }: Pick<Inode, 'node'>): void {
     this.#damaged.set(node, this.#next)
     this.#journal.addDamage({ node, before: this.#next })
   }
 
+  /** Returns the handles that have the inode open for writing. */
   writersOf(inode: Inode): number[] {
     const files = [...this.#files].filter(([, file]) => file.inode === inode && file.writes)
     return files.map(([handle]) => handle)
   }
 
+  /**
+   * Checks whether a handle was opened with `O_APPEND`, in which case its file is treated as a log.
+   */
   isLog(handle: number): boolean {
     return this.#files.get(handle)?.appends ?? false
   }
 
-  /** The files that are open for changes. */
+  /** Yields each open inode that is also open for writing on the node. */
   *edited(): Iterable<Inode> {
     const seen = new Set<Inode>()
     for (const { inode } of this.#files.values()) {
@@ -122,6 +149,7 @@ export class OpenHandles {
   }
 }
 
+/** Checks whether the flags passed to `open` request write access. */
 export function writesWith(flags: number): boolean {
   return (flags & OPEN_FLAG.accessMode) !== 0
 }

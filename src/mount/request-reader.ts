@@ -2,27 +2,43 @@
 import { read } from 'node:fs'
 import { Socket, type SocketConstructorOpts } from 'node:net'
 
-/** Requests that threads read at the same time. Each occupies a thread of libuv's pool while it waits. */
+/**
+ * Number of concurrent reads when reading in threads. Each blocks one thread of libuv's pool while
+ * it waits.
+ */
 const READERS = 2
-/** Programs often send their next request at once, and waking the process for it takes as long as the answer. */
+/**
+ * Time, in milliseconds, to busy-poll after a request. Programs often send their next request
+ * immediately, and waking the process takes as long as handling it.
+ */
 const AWAKE_MS = 0.06
-/** Errors after which no more requests come: the folder was unmounted, or its connection was aborted. */
+/**
+ * Error codes that mean no more requests will arrive, because the folder was unmounted or its
+ * connection was aborted.
+ */
 const ENDED = new Set(['ENODEV', 'ECONNABORTED', 'EPERM', 'EBADF'])
 
 export interface RequestReaderInit {
-  /** Must be mounted already, and may be closed at the end. */
+  /**
+   * File descriptor of `/dev/fuse`, which must already be mounted. The reader may close it when it
+   * stops.
+   */
   fd: number
-  /** The size of the largest request. */
+  /** Maximum size of a request, in bytes. */
   bytesMax: number
-  /** The bytes are only valid until this returns. */
+  /** Called for each request. The bytes are only valid until this callback returns. */
   onRequest(bytes: Buffer): void
-  /** Called when no more requests come, perhaps more than once. Without an error, the folder was unmounted. */
+  /**
+   * Called, possibly more than once, when no more requests will arrive. `error` is undefined if the
+   * folder was unmounted.
+   */
   onEnd(error?: Error): void
 }
 
 /**
- * Reads in the event loop if this version of Node.js can, because waking a thread for each request costs more than
- * most answers. See docs/decisions/0064-the-event-loop-reads-requests.md.
+ * Starts reading requests. Reads on the event loop if this version of Node.js allows it, because
+ * waking a thread for each request costs more than handling most of them. See
+ * docs/decisions/0064-the-event-loop-reads-requests.md.
  */
 export function readRequests(init: RequestReaderInit): void {
   const handle = streamHandleOf(init.fd)
@@ -30,7 +46,10 @@ export function readRequests(init: RequestReaderInit): void {
   else readInEventLoop(handle, init)
 }
 
-/** Node.js has no public way to watch a device. Its internal handle for pipes accepts any descriptor. */
+/**
+ * Wraps `fd` in a stream handle, or returns undefined if that fails. Node.js has no public API for
+ * polling a device, but its internal pipe handle accepts any descriptor.
+ */
 function streamHandleOf(fd: number): object | undefined {
   try {
     const internal = process as unknown as { binding(name: 'pipe_wrap'): PipeBinding }
@@ -61,7 +80,7 @@ function readInEventLoop(handle: object, { bytesMax, onRequest, onEnd }: Request
   socket.on('end', () => onEnd())
 }
 
-/** Returns a function that keeps the event loop from sleeping for a moment. */
+/** Returns a function that keeps the event loop from sleeping for the next `AWAKE_MS`. */
 function poller(): () => void {
   let untilMs: number | undefined
   const poll = () => {
@@ -74,11 +93,16 @@ function poller(): () => void {
   }
 }
 
+/**
+ * Reads requests with blocking reads on libuv's thread pool. This is the fallback for when the
+ * event loop can't poll the device.
+ */
 export function readInThreads({ fd, bytesMax, onRequest, onEnd }: RequestReaderInit): void {
   const readNext = (buffer: Buffer) =>
     read(fd, buffer, 0, bytesMax, null, (error, length) => {
       if (error === null ? length === 0 : isEnded(error)) return onEnd()
-      // Other errors mean that the caller has given up its request (ENOENT) or that nothing came.
+      // Other errors mean that the caller aborted its request (ENOENT) or that no request was
+      // available.
       if (error === null) onRequest(buffer.subarray(0, length))
       readNext(buffer)
     })

@@ -1,4 +1,7 @@
-/** Commits the small files that programs have closed, after the node, the server or the whole mount has crashed. */
+/**
+ * Commits closed small files from the journal after a crash of the node, the mount server or the
+ * whole mount.
+ */
 import { createHash } from 'node:crypto'
 import { posix } from 'node:path'
 import { DpsError, delay, PacedWorker, plural, systemTime, toDpsError } from '../base/index.js'
@@ -12,17 +15,20 @@ import type { Tree } from './tree.js'
 
 const RETRY_MS = 2_000
 const RETRY_MS_MAX = 16_000
-/** The errors without a node, without a quorum, and without room. */
+/** Codes of transient errors: the node is not running, has no quorum, or is out of space. */
 const PASSING: ReadonlySet<string> = new Set([
   'UNAVAILABLE',
   'DEADLINE_EXCEEDED',
   'RESOURCE_EXHAUSTED',
 ])
 
-/** The errors after somebody else has changed a path just now. */
+/** Codes of errors caused by a concurrent change to the same path. */
 const CONFLICTS: ReadonlySet<string> = new Set(['ABORTED', 'ALREADY_EXISTS'])
 
-/** As on ext4, only root may look into it: the folders of its files may have been private. */
+/**
+ * The folder for files that can't be saved at their own paths. As on ext4, only root can read it,
+ * because the files may come from private folders.
+ */
 const LOST_AND_FOUND = { name: 'lost+found', mode: 0o700 }
 
 export interface SaveAgainComponents {
@@ -33,10 +39,10 @@ export interface SaveAgainComponents {
 }
 
 /**
- * Tries until the file is committed, or the link is stopped.
+ * Retries saving a closed file from the journal until it is committed or the node link is stopped.
  *
- * @param error why closing the file has failed. It is thrown if the file is not in the journal, was removed here, or is
- * stranded now
+ * @param error the error from closing the file. It is rethrown if the file is not in the journal,
+ *   was removed locally, or has become stranded
  */
 export async function saveAgain(
   { tree, link, journal, stranded }: SaveAgainComponents,
@@ -68,11 +74,17 @@ export async function saveAgain(
 export interface StrandedFilesComponents {
   link: NodeLink
   journal: MountJournal
-  /** Called for closed files that can't be committed at their paths. No program is left to get the error. */
+  /**
+   * Called when closed files can't be committed at their paths. There is no program left to report
+   * the error to.
+   */
   onFailure(error: unknown): void
 }
 
-/** Stores the stranded files of the journal: at their paths, or else in `lost+found`. No error makes it give one up. */
+/**
+ * Saves the journal's stranded files at their original paths or, failing that, in `lost+found`. It
+ * keeps retrying after errors, and never drops a file.
+ */
 export class StrandedFiles {
   readonly #components: StrandedFilesComponents
   readonly #worker: PacedWorker
@@ -94,7 +106,7 @@ export class StrandedFiles {
     this.#worker.start()
   }
 
-  /** Takes over the content that the journal keeps for an inode, if there is one. */
+  /** Marks the journaled content of an inode, if any, as stranded, and schedules it to be saved. */
   add(node: number, options?: { hasPlace: boolean }): void {
     const { journal } = this.#components
     journal.strand(node, options)
@@ -102,11 +114,12 @@ export class StrandedFiles {
     this.#worker.wake()
   }
 
-  /** Resolves when the running attempt has ended, also if it has failed. */
+  /** Resolves when the current attempt has finished, even if it failed. */
   settled(): Promise<void> {
     return this.#worker.settled()
   }
 
+  /** Stops retrying. Files that have not been saved remain in the journal. */
   stop(): Promise<void> {
     return this.#worker.stop()
   }
@@ -120,20 +133,24 @@ export class StrandedFiles {
         journal.dropStranded(file.id)
       } catch (thrown) {
         failure = toDpsError(thrown)
-        // Each further file would wait as long for the same answer.
+        // Each remaining file would wait just as long for the same error.
         if (failure.code === 'UNAVAILABLE' || failure.code === 'DEADLINE_EXCEEDED') break
       }
     }
     if (failure !== undefined) throw failure
   }
 
-  /** @returns false if its place is gone, or somebody has changed the file since */
+  /**
+   * Saves a stranded file at its original path.
+   * @returns false if that path is no longer usable, or the file there has since been changed
+   */
   async #storeAtPath({ path, content }: StrandedFile): Promise<boolean> {
     if (path === undefined) return false
     const { link, journal } = this.#components
     try {
       const { version = 0, ctimeNs = 0n, sha256 } = (await entryAt(link, path)) ?? {}
-      // A file that was renamed after its `close` doesn't know the version of its new name.
+      // Compare times too, because a file that was renamed after its `close` doesn't have the
+      // version of its new name.
       if (version > content.version && ctimeNs / 1_000_000n >= content.closedAtMs)
         return sha256 === createHash('sha256').update(content.data).digest('hex')
       await save(link, journal.client, () => ({ path, version }), content)
@@ -148,7 +165,8 @@ export class StrandedFiles {
   async #rescue({ id, name, root, content }: StrandedFile): Promise<void> {
     const { link, journal, onFailure } = this.#components
     const folder = posix.join(root, LOST_AND_FOUND.name)
-    // The end of a name has its extension. 60 characters fit into a name, however many bytes each has.
+    // Keep the end of the name, which has the extension. 60 characters always fit, however many
+    // bytes each one takes.
     const path = `${folder}/${id}-${[...name].slice(-60).join('')}`
     const request = { path: folder, mode: LOST_AND_FOUND.mode, uid: 0, gid: 0, parents: true }
     await link.call(({ namespace }, options) => namespace.mkdir(request, options))
@@ -167,7 +185,10 @@ async function entryAt(link: NodeLink, path: string) {
   }
 }
 
-/** @param target is asked for each attempt, because a folder may move meanwhile */
+/**
+ * Saves content from the journal to the node in a single call.
+ * @param target called for each attempt, because a folder may be moved between attempts
+ */
 async function save(
   link: NodeLink,
   client: string,

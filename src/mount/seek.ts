@@ -1,13 +1,20 @@
-/** `SEEK_DATA` and `SEEK_HOLE`. */
+/** Implements `SEEK_DATA` and `SEEK_HOLE`. */
 import { type Inode, isRemoved } from './inodes.js'
 import type { MountJournal } from './journal.js'
 import type { NodeLink } from './node-link.js'
 import type { Tree } from './tree.js'
 
-/** A shorter file has no whole chunk that could be a hole. */
+/**
+ * Minimum size, in bytes, of a file that can have holes. A smaller file has no complete chunk that
+ * could be a hole.
+ */
 const HOLE_BYTES_MIN = 256 * 1024
 
-/** Where the node can't tell, the whole file is data, as POSIX allows. @returns the size of the file if there is none */
+/**
+ * Finds the next data or hole in a file. If the node can't locate holes, the whole file is treated
+ * as data, which POSIX allows.
+ * @returns the offset found, or the file size if there is none
+ */
 export async function seekIn(
   { tree, link, journal }: { tree: Tree; link: NodeLink; journal: MountJournal },
   inode: Inode,

@@ -27,36 +27,38 @@ import { HISTORY_NAME, Tree } from './tree.js'
 const INTERRUPT_MS = 1_000
 
 export interface MountServerInit {
-  /** The mounted `/dev/fuse`. */
+  /** File descriptor of the mounted `/dev/fuse`. */
   fd: number
   /** A duplicate of `fd`, from which the requests are read. */
   readFd: number
   connect: NodeLinkInit['connect']
-  /** The folder of the cluster that is mounted. */
+  /** The cluster path that is mounted. */
   path: string
-  /** The block whose state is shown. 0: the present. */
+  /** Height of the history block to show, or 0 for the current state. */
   height: number
-  /** Asks the node at each access. */
+  /** If true, every access queries the node instead of using cached metadata. */
   isStrict: boolean
-  /** If set, programs see all entries as belonging to this user. */
+  /** If set, all entries appear to be owned by this user and group. */
   owner?: { uid: number; gid: number } | undefined
-  /** Memory for parts of files that were read. */
+  /** Size of the in-memory read cache, in bytes. */
   cacheBytes: number
-  /** Called for each failure that programs only see as an input/output error. */
+  /** Called with the details of each failure that programs only see as EIO. */
   onFailure(error: unknown): void
-  /** A file for what a successor must know. */
+  /** Path of the journal, from which the next server recovers after a crash. */
   journalPath: string
-  /** Names this mount among the clients of the node, and in the journal. */
+  /** The name that identifies this mount among the node's clients and in the journal. */
   client: string
-  /** Whether an earlier server of this mount has crashed. */
+  /** Whether this server is taking over from one that crashed. */
   isSuccessor: boolean
 }
 
 /**
- * Answers the kernel's FUSE requests (`include/uapi/linux/fuse.h`), and resolves when the folder was unmounted.
+ * Serves the kernel's FUSE requests (`include/uapi/linux/fuse.h`), and resolves after the folder
+ * has been unmounted.
  *
- * @param onReady called once requests are answered
- * @throws FAILED_PRECONDITION if `init.path` is no folder. The first server of a mount also fails without a node
+ * @param onReady called once the server is handling requests
+ * @throws FAILED_PRECONDITION if `init.path` is not a folder. The first server of a mount also
+ *   fails if no node is running
  */
 export async function serveMount(init: MountServerInit, onReady: () => void): Promise<void> {
   const { fd, isSuccessor, onFailure } = init
@@ -68,12 +70,12 @@ export async function serveMount(init: MountServerInit, onReady: () => void): Pr
     )
   }
   const stranded = new StrandedFiles({ link, journal, onFailure })
-  // Programs should find the files of the last mount.
+  // Save the files left over from the previous mount first, so that programs can find them.
   if (!isSuccessor) await stranded.settled()
   const notifier = new Notifier(fd)
   const starting = new LazyMount(() => start(init, { link, journal, notifier, stranded }), journal)
   const running = starting.run({ retries: isSuccessor })
-  // The first server reports why a folder can't be mounted.
+  // The first server waits for startup, so that it can report why the folder can't be mounted.
   if (!isSuccessor) await running
   const requests = new OpenRequests((id) => starting.started?.locks.interrupt(id) ?? false)
   await new Promise<void>((resolve, reject) => {
@@ -89,7 +91,7 @@ export async function serveMount(init: MountServerInit, onReady: () => void): Pr
     device.start()
     onReady()
   })
-  // Without a node, closed files stay in the journal.
+  // If no node is running, closed files stay in the journal.
   const settled = starting.started?.files.settled() ?? Promise.resolve()
   await raceSignal(settled, AbortSignal.timeout(NODE_TIMEOUT_MS)).catch(() => {})
   link.stop()
@@ -105,7 +107,10 @@ interface StartComponents {
   stranded: StrandedFiles
 }
 
-/** @throws UNAVAILABLE without a node */
+/**
+ * Creates the components of the file system and, in a successor, recovers the open files.
+ * @throws UNAVAILABLE if no node is running
+ */
 async function start(
   init: MountServerInit,
   { link, journal, notifier, stranded }: StartComponents,
@@ -131,10 +136,10 @@ async function start(
   return { system, files, locks, background }
 }
 
-/** The requests that are not answered yet. */
+/** Tracks the requests that are awaiting a reply, so that they can be interrupted. */
 class OpenRequests {
   readonly #interruptWait: (id: number) => boolean
-  /** What ends a request early, by its number. */
+  /** Callbacks that complete a request early, keyed by request ID. */
   readonly #open = new Map<number, () => void>()
 
   constructor(interruptWait: (id: number) => boolean) {
@@ -167,7 +172,7 @@ class OpenRequests {
         if (parts !== undefined) device.answer({ id, isResent }, ...parts)
         return
       }
-      // After an interruption, the late answer is dropped.
+      // If the request is interrupted, its late reply is dropped.
       const { early } = parts
       this.#open.set(id, () =>
         early ? device.answer({ id, isResent }, ...early) : device.fail({ id, isResent }, 'EINTR'),
@@ -184,8 +189,9 @@ class OpenRequests {
   }
 
   /**
-   * A program got a signal. Most calls answer soon, and programs don't expect that calls on files are
-   * interrupted. So only calls that take long fail: then a program that waits for a node can be ended.
+   * Handles the interrupt that the kernel sends when a program receives a signal. Most requests
+   * complete quickly, and programs don't expect file operations to be interrupted, so a request
+   * only fails if it takes long. This lets the user kill a program that is waiting for the node.
    */
   #interrupt(id: number): void {
     if (this.#interruptWait(id)) return
@@ -217,7 +223,10 @@ async function rootOf(link: NodeLink, { path, height }: MountServerInit) {
   throw new DpsError('FAILED_PRECONDITION', `${path} is not a folder`)
 }
 
-/** An entry of the cluster with the same name is not hidden. */
+/**
+ * Creates the virtual `.history` folder. Returns undefined if a real entry has that name, so that
+ * the entry isn't hidden.
+ */
 async function historyOf(tree: Tree, link: NodeLink, path: string) {
   const isTaken = await tree.lookUp(tree.inodes.root, HISTORY_NAME).then(
     () => true,

@@ -1,29 +1,40 @@
-/** The free space that programs see. */
+/** Reports the total and free space that programs see. */
 import { shownFreeBytes } from '../base/index.js'
 import type { NodeLink } from './node-link.js'
 import { encodeSpace, type FileSystemSpace } from './protocol/answers.js'
 import { NAME_BYTES_MAX } from './tree.js'
 
-/** Milliseconds for which an answer is reused, because programs may ask all the time while they write. */
+/**
+ * Time, in milliseconds, for which the figures are cached, because programs may poll them
+ * constantly while writing.
+ */
 const KEPT_MS = 5_000
 
 interface ClusterSpace extends FileSystemSpace {
   quotas: readonly { path: string; limitBytes: number; usedBytes: number }[]
 }
 
+/** Handles `statfs` requests, using briefly cached capacity and quota figures from the node. */
 export class SpaceReport {
   readonly #link: NodeLink
   readonly #path: string
   #known: Promise<ClusterSpace> | undefined
   #until = 0
 
-  /** @param path the mounted folder, whose policy says how many copies a new file gets */
+  /**
+   * Creates the report for one mount.
+   * @param path the mounted folder, whose policy determines how many copies a new file gets
+   */
   constructor(link: NodeLink, path: string) {
     this.#link = link
     this.#path = path
   }
 
-  /** @param path of the entry that a program asks about. Under a quota, the space is that of the quota */
+  /**
+   * Returns the encoded reply to `statfs`.
+   * @param path the entry being queried. If a quota on it leaves less free space, the quota's
+   *   figures are reported
+   */
   async answer(path = this.#path): Promise<Buffer[]> {
     if (this.#known === undefined || performance.now() > this.#until) {
       this.#until = performance.now() + KEPT_MS
@@ -43,7 +54,11 @@ export class SpaceReport {
     return [encodeSpace(space)]
   }
 
-  /** Free is what can be added with the policy of the folder, and used what this node and a working overflow have. */
+  /**
+   * Fetches the figures from the node. Free space is the amount that can still be stored under the
+   * folder's policy. Used space is what this node stores, plus the cold data in a working overflow
+   * vault.
+   */
   async #read(): Promise<ClusterSpace> {
     const path = this.#path
     const [{ disks, content, vaults }, { usableBytes, overflows }, { quotas = [] }] =

@@ -1,36 +1,60 @@
-/** Keeps parts of files in memory. Contents never change, so what is here is never outdated. */
+/**
+ * An in-memory cache of file data. It is keyed by CID, and content is immutable, so entries never
+ * become stale.
+ */
 import { LRUCache } from 'lru-cache'
 
-/** Small enough for random reads, large enough that a request for one is worth its cost. */
+/**
+ * Size of a span, the unit of caching, in bytes. It is small enough for random reads, and large
+ * enough to be worth a request.
+ */
 export const SPAN_BYTES = 128 * 1024
 
-/** The bytes of a span, in the pieces in which they arrived. Joining them would cost a copy. */
+/**
+ * The bytes of a span, in the buffers in which they arrived. Concatenating them would require a
+ * copy.
+ */
 export type SpanPieces = readonly Buffer[]
 
+/** An LRU cache of fixed-size spans of files, including spans that are still being downloaded. */
 export class SpanCache {
   readonly spansMax: number
-  /** By CID and number. Spans that are being read count as whole ones. */
+  /**
+   * The spans, keyed by CID and index. A span that is still being downloaded counts at its full
+   * size.
+   */
   readonly #spans: LRUCache<string, SpanPieces | Promise<SpanPieces>>
 
-  /** @param bytesMax at least one span is kept */
+  /**
+   * Creates an empty cache.
+   * @param bytesMax the capacity in bytes. The cache always holds at least one span
+   */
   constructor(bytesMax: number) {
     this.spansMax = Math.max(1, Math.floor(bytesMax / SPAN_BYTES))
     this.#spans = new LRUCache({ maxSize: this.spansMax, sizeCalculation: () => 1 })
   }
 
+  /**
+   * Returns a cached span, a promise if it is still being downloaded, or undefined on a cache miss.
+   */
   get(cid: string, index: number): SpanPieces | Promise<SpanPieces> | undefined {
     return this.#spans.get(`${cid}/${index}`)
   }
 
+  /** Checks whether a span is cached or being downloaded, without marking it as recently used. */
   has(cid: string, index: number): boolean {
     return this.#spans.has(`${cid}/${index}`)
   }
 
+  /** Evicts a span from the cache. */
   delete(cid: string, index: number): void {
     this.#spans.delete(`${cid}/${index}`)
   }
 
-  /** A span that can't be read is removed, so that the next reader tries again. */
+  /**
+   * Adds a span that is being downloaded. If the download fails, the span is removed so that the
+   * next reader retries.
+   */
   put(cid: string, index: number, span: Promise<SpanPieces>): void {
     const key = `${cid}/${index}`
     this.#spans.set(key, span)

@@ -1,4 +1,4 @@
-/** Finds entries of the cluster for the inodes of the kernel. */
+/** Maps the kernel's inodes to entries in the cluster's namespace. */
 import { DpsError } from '../base/index.js'
 import type { PathEntry } from '../contract/index.js'
 import { Refusal } from './errors.js'
@@ -8,37 +8,53 @@ import type { NodeLink } from './node-link.js'
 import { type EntryAnswer, encodeEntry, type InodeAttributes } from './protocol/answers.js'
 import { FILE_TYPE } from './protocol/numbers.js'
 
-/** Entries of the past never change. */
+/** Time, in milliseconds, for which the kernel may cache historical entries, which never change. */
 const PAST_TTL_MS = 3_600_000
-/** Linux's NAME_MAX. */
+/** Maximum length of a file name, in bytes (Linux's NAME_MAX). */
 export const NAME_BYTES_MAX = 255
-/** The folder with the past states of the mounted folder. */
+/** Name of the virtual folder that contains earlier states of the mounted folder. */
 export const HISTORY_NAME = '.history'
 
 export interface TreeInit {
   link: NodeLink
-  /** The path of the cluster that is mounted. */
+  /** The cluster path that is mounted. */
   path: string
   root: PathEntry
   journal: MountJournal
-  /** The block whose state is shown. 0: the present. */
+  /** Height of the history block to show, or 0 for the current state. */
   height: number
-  /** Asks the node each time, so that each change of another machine is seen at once. */
+  /**
+   * If true, every access queries the node, so that changes from other machines are visible
+   * immediately.
+   */
   isStrict: boolean
-  /** If set, programs see all entries as belonging to this user. */
+  /** If set, all entries appear to be owned by this user and group. */
   owner?: { uid: number; gid: number } | undefined
 }
 
+/**
+ * The mounted part of the namespace. Translates between inodes and cluster paths, and decides when
+ * cached metadata must be refreshed.
+ */
 export class Tree {
   readonly inodes: Inodes
   readonly #init: TreeInit
   readonly isStrict: boolean
   readonly link: NodeLink
-  /** Whether changes by others are reported. Otherwise the node is asked each time. */
+  /**
+   * Whether the change feed is connected. If it isn't, cached metadata can't be trusted and every
+   * access queries the node.
+   */
   isFollowed = false
-  /** Paths that this mount is creating. The change may be reported before the call returns. */
+  /**
+   * Paths that this mount is currently creating. The change feed may report them before the call
+   * returns.
+   */
   readonly creating = new Set<string>()
-  /** The same for the paths to which it is moving entries. */
+  /**
+   * Destination paths of this mount's renames in progress. The change feed may report them before
+   * the call returns.
+   */
   readonly moving = new Set<string>()
 
   constructor(init: TreeInit) {
@@ -48,26 +64,39 @@ export class Tree {
     this.inodes = new Inodes(factsOf(init.root), init.height, init.journal)
   }
 
-  /** @throws ESTALE if the kernel asks for an inode that it has given back */
+  /**
+   * Returns the inode with the given FUSE node ID.
+   * @throws ESTALE if the kernel refers to an inode that it has already forgotten
+   */
   inode(node: number): Inode {
     const inode = this.inodes.get(node)
     if (inode === undefined) throw new Refusal('ESTALE')
     return inode
   }
 
-  /** Returns the path of an inode in the cluster. @throws ENOENT if it was removed, ESTALE if it was replaced */
+  /**
+   * Returns the cluster path of an inode.
+   * @throws ENOENT if the inode was removed, or ESTALE if it was replaced
+   */
   pathOf(inode: Inode): string {
     const names = this.inodes.namesOf(inode)
     if (names === undefined) throw new Refusal(inode.isReplaced ? 'ESTALE' : 'ENOENT')
     return joined(this.#init.path, names)
   }
 
+  /**
+   * Returns the cluster path of `name` in the folder `parent`.
+   * @throws ENAMETOOLONG if the name is longer than 255 bytes
+   */
   childPath(parent: Inode, name: string): string {
     checkName(name)
     return joined(this.pathOf(parent), [name])
   }
 
-  /** The names of a path below the mounted folder. Undefined if the path is outside. */
+  /**
+   * Splits a cluster path into its components relative to the mounted folder. Returns undefined if
+   * the path is outside that folder.
+   */
   namesBelow(path: string): string[] | undefined {
     const { path: above } = this.#init
     if (above === '/') return path === '/' ? [] : path.slice(1).split('/')
@@ -75,7 +104,10 @@ export class Tree {
     return path.startsWith(`${above}/`) ? path.slice(above.length + 1).split('/') : undefined
   }
 
-  /** @throws ENOENT */
+  /**
+   * Looks up a name in a folder, querying the node unless the result is known locally.
+   * @throws ENOENT if there is no such entry
+   */
   async lookUp(parent: Inode, name: string): Promise<Inode> {
     checkName(name)
     const known = this.inodes.child(parent, name)
@@ -85,22 +117,26 @@ export class Tree {
     return await this.load(parent, name)
   }
 
-  /** As {@link lookUp}, but always asks the node. */
+  /** Looks up a name in a folder. Unlike {@link lookUp}, this always queries the node. */
   async load(parent: Inode, name: string): Promise<Inode> {
     const entry = await this.#stat(this.childPath(parent, name), parent.height)
     return this.inodes.put(parent, name, factsOf(entry))
   }
 
-  /** Returns the inode with facts that are up to date. */
+  /** Returns the inode, refreshing its metadata first if that may be stale. */
   current(inode: Inode): Inode | Promise<Inode> {
     const isFresh = this.isFollowed && performance.now() < inode.freshUntil
     const isKnown = isFresh && !this.isStrict
     const isPast = inode.height > 0 && inode.facts.version >= 0
-    // An inode that was removed while it is open keeps its last facts.
+    // An inode that was removed while open keeps its last known metadata.
     return isKnown || isPast || inode.edited || isRemoved(inode) ? inode : this.refresh(inode)
   }
 
-  /** Asks the node, whatever is known. @throws ESTALE if another entry has its name: the kernel then looks that up */
+  /**
+   * Reloads an inode's metadata from the node, bypassing the cache.
+   * @throws ESTALE if its name now belongs to a different entry. The kernel then looks the name up
+   *   again
+   */
   async refresh(inode: Inode): Promise<Inode> {
     const entry = await this.#stat(this.pathOf(inode), inode.height)
     if (!this.inodes.update(inode, factsOf(entry)) && inode.opened === 0)
@@ -108,20 +144,28 @@ export class Tree {
     return inode
   }
 
+  /**
+   * Returns the attributes that programs see for an inode, with the mount's owner override applied.
+   */
   attributesOf(inode: Inode): InodeAttributes {
     return Object.assign(attributesOf(inode), this.#init.owner)
   }
 
+  /** Builds the lookup result for an inode, without incrementing its lookup count. */
   entryAnswer(inode: Inode): EntryAnswer {
     return { node: inode.node, attributes: this.attributesOf(inode), ttlMs: this.ttlMs(inode) }
   }
 
-  /** The answer to a lookup. The kernel gives the inode back later. */
+  /**
+   * Encodes the reply to a lookup and increments the inode's lookup count, which the kernel later
+   * decrements with `forget`.
+   */
   give(inode: Inode): Buffer {
     inode.lookups++
     return encodeEntry(this.entryAnswer(inode))
   }
 
+  /** Returns how long the kernel may cache an inode's name and attributes, in milliseconds. */
   ttlMs(inode: Inode): number {
     if (inode.height > 0) return PAST_TTL_MS
     return this.isFollowed && !this.isStrict ? FRESH_MS : 0
@@ -147,6 +191,7 @@ function joined(path: string, names: readonly string[]): string {
   return `${path === '/' ? '' : path}/${names.join('/')}`
 }
 
+/** Converts a namespace entry from the node into inode metadata. */
 export function factsOf(entry: PathEntry): EntryFacts {
   const { id, mode, uid, gid, sizeBytes, mtimeNs, ctimeNs, version, cid, target } = entry
   const known = entry.kind === 'directory' || entry.kind === 'symlink' ? entry.kind : 'file'
@@ -174,6 +219,7 @@ const TYPE_OF = {
   symlink: FILE_TYPE.symlink,
 }
 
+/** Returns an entry's full mode: its file type bits combined with its permission bits. */
 export function modeOf({ kind, mode }: Pick<EntryFacts, 'kind' | 'mode'>): number {
   return TYPE_OF[kind] | (mode & 0o7777)
 }
@@ -186,7 +232,7 @@ function attributesOf(inode: Inode): InodeAttributes {
     ino,
     size: kind === 'directory' ? 0 : size,
     mode: modeOf(facts),
-    // 1 for folders says that the number of their folders is not counted.
+    // For a folder, a link count of 1 means that its subfolders are not counted.
     links: isRemoved(inode) ? 0 : 1,
     uid,
     gid,

@@ -1,4 +1,7 @@
-/** Connects to nodes, for a program that is no node. Listens nowhere, has a new identity, and joins no DHT. */
+/**
+ * Lets a program that is not a node connect to nodes. The dialer does not listen on any address or
+ * join the DHT, and it uses a newly generated identity.
+ */
 import './host/polyfill.js'
 import type { Connection, Libp2p, Stream } from '@libp2p/interface'
 import { createLibp2p } from 'libp2p'
@@ -16,7 +19,7 @@ import { openStreamOn } from './peer-format.js'
 import { dialThrough } from './relay/relay.js'
 
 const STREAMS_MAX = 256
-/** The time limit for one address. Callers usually give up earlier. */
+/** Timeout for dialling a single address. Callers usually give up sooner. */
 const ATTEMPT_MS = 15_000
 /** The shortest interval between mDNS queries that RFC 6762 allows. */
 const QUERY_MS = 1_000
@@ -25,7 +28,7 @@ interface DialerServices extends Record<string, unknown> {
   connector: RaceComponents
 }
 
-/** A connection to a peer that has proved its id. */
+/** A connection to a peer whose id has been authenticated. */
 export class PeerConnection {
   readonly connection: Connection
   readonly #liveness: Liveness
@@ -35,22 +38,29 @@ export class PeerConnection {
     this.#liveness = liveness
   }
 
-  /** Bytes received on the connection. Counted before decryption, so it also grows while a large frame is arriving. */
+  /**
+   * Number of bytes received on the connection. They are counted before decryption, so the count
+   * also grows while a large frame is still arriving.
+   */
   get receivedBytes(): number {
     return this.#liveness.receivedBytes(this.connection)
   }
 
+  /** Opens a new stream for `protocol` on this connection. */
   openStream(protocol: string, signal?: AbortSignal): Promise<Stream> {
     const options = { maxOutboundStreams: STREAMS_MAX, ...(signal && { signal }) }
     return openStreamOn(this.connection, protocol, options)
   }
 
-  /** Waits a second at most. Never rejects. */
+  /** Closes the connection, waiting at most one second. Never rejects. */
   close(): Promise<void> {
     return hangUp(this.connection, new DpsError('CANCELLED', 'the connection is not needed'))
   }
 }
 
+/**
+ * An outbound-only libp2p host that connects to nodes over TCP, either directly or through a relay.
+ */
 export class Dialer {
   readonly #libp2p: Libp2p<DialerServices>
   readonly #monitor = new NetworkMonitor()
@@ -60,6 +70,7 @@ export class Dialer {
     this.#monitor.start(libp2p)
   }
 
+  /** Creates and starts a dialer with a new random identity. The caller must close it. */
   static async create(): Promise<Dialer> {
     const libp2p = await createLibp2p<DialerServices>({
       addresses: { listen: [] },
@@ -75,10 +86,10 @@ export class Dialer {
   }
 
   /**
-   * Opens a new connection at the first address that answers.
+   * Opens a new connection to a peer, using whichever address responds first.
    *
    * @param addrs multiaddrs without the peer id, the most promising one first
-   * @throws like {@link AddressRace.winner}
+   * @throws the same errors as {@link AddressRace.winner}
    */
   async dial(
     peerId: string,
@@ -92,7 +103,7 @@ export class Dialer {
     return this.#checked(peerId, await race.winner)
   }
 
-  /** Connects to a member through another one, which acts as a relay. */
+  /** Connects to a cluster member through another member that acts as a relay. */
   async dialThrough(
     relay: PeerConnection,
     peerId: string,
@@ -103,11 +114,12 @@ export class Dialer {
   }
 
   /**
-   * Asks the local network for nodes each second, and answers no queries itself. Anybody on the network can send these
-   * responses, so they prove nothing.
+   * Searches the local network for nodes by sending an mDNS query every second. The dialer does not
+   * respond to queries itself. The results are unauthenticated, because anyone on the network can
+   * send responses.
    *
-   * @param onNode gets TCP multiaddrs of the local network, without the peer id
-   * @returns the function that ends the search
+   * @param onNode called with each node's TCP multiaddrs on the local network, without the peer id
+   * @returns a function that stops the search
    */
   searchLan(onNode: (peerId: string, addrs: string[]) => void): () => void {
     const isTcp = (addr: string) => addr.includes('/tcp/')
@@ -117,6 +129,7 @@ export class Dialer {
     return () => void discovery.stop()
   }
 
+  /** Stops the dialer and closes all of its connections. */
   async close(): Promise<void> {
     this.#monitor.stop()
     await this.#libp2p.stop()

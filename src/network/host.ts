@@ -1,4 +1,26 @@
-/** The libp2p host: the node's identity, its listeners and its connections. */
+/**
+ * The libp2p host, which owns the node's identity, listeners and connections.
+ *
+ * `Host` wraps one libp2p instance and presents it to the rest of the program with peer ids and
+ * multiaddrs as strings and with errors as `DpsError`. Other modules use its methods instead of
+ * libp2p itself. The class mostly wires together the parts in `host/`, each of which replaces a
+ * libp2p default that does not suit a long-running node in a small, partly untrusted swarm:
+ *
+ * - `KnownPeers` persists peer addresses across restarts, because libp2p's peer store lets them
+ *   expire.
+ * - `Redialler` keeps reconnecting to lost peers, because libp2p gives up after a few attempts.
+ * - `ConnectionAdmission` evicts an old connection instead of rejecting a new one, because an
+ *   attacker could fill any fixed number of slots.
+ * - `NetworkMonitor` detects dead connections and changes of the machine's addresses, and
+ *   `Neighbours` finds peers with mDNS.
+ * - `PeerStreams` chooses the connection on which each stream is opened.
+ *
+ * Invariants:
+ * - `#facts` has an entry for a peer exactly while that peer is connected.
+ * - Connections to cluster members are never evicted to make space for others.
+ * - `start` does not wait for any peer, so a node also starts while it is offline.
+ * - `stop` waits for background work to finish before it closes the DHT database.
+ */
 import './host/polyfill.js'
 import type { Connection, IdentifyResult, Stream } from '@libp2p/interface'
 import { multiaddr } from '@multiformats/multiaddr'
@@ -55,9 +77,15 @@ type PeerListener = (peerId: string) => void
 
 const DIAL_TIMEOUT_MS = 15_000
 const ADDRESS_AGE_MS = 72 * 3_600_000
-/** Number of times that the addresses of connected peers are renewed before they would expire. */
+/**
+ * Number of times that the addresses of connected peers are renewed within one address lifetime.
+ */
 const RENEWALS_PER_AGE = ADDRESS_AGE_MS / DISK_REST_MS
 
+/**
+ * Manages this node's peer-to-peer networking: it listens for connections, dials and redials peers,
+ * and opens and serves protocol streams.
+ */
 export class Host implements Part, StreamOpener {
   readonly serviceId = 'host'
   readonly peerId: string
@@ -73,17 +101,17 @@ export class Host implements Part, StreamOpener {
   readonly #admission: ConnectionAdmission
   readonly #streams: PeerStreams
   readonly #monitor: NetworkMonitor
-  /** Undefined while mDNS is off. */
+  /** Finds peers on the local network. Undefined while mDNS is off. */
   #neighbours: Neighbours | undefined
   readonly #handlers = new Map<string, { listener: StreamListener; options: HandleOptions }>()
   readonly #onConnect = new Set<PeerListener>()
   readonly #onDisconnect = new Set<PeerListener>()
-  /** Data that connected peers report about themselves, and their measured latency. */
+  /** The information that each connected peer reports about itself, and its measured latency. */
   readonly #facts = new Map<string, PeerFacts>()
   readonly #background: BackgroundWork
   readonly #stopping = new AbortController()
   readonly #members: HostMembers
-  /** How often each peer has been admitted as a device. */
+  /** Number of active {@link admitDevice} permissions for each peer. */
   readonly #devices = new Map<string, number>()
   #node: DpsLibp2p | undefined
   #store: HostStore | undefined
@@ -161,8 +189,10 @@ export class Host implements Part, StreamOpener {
   }
 
   /**
-   * Opens the listeners, then returns. Bootstrap peers are dialled in the background.
-   * @throws DpsError FAILED_PRECONDITION if a port is in use; INVALID_ARGUMENT for a bad address
+   * Starts the host and resolves once its listeners are open. Bootstrap peers are dialled in the
+   * background.
+   * @throws DpsError FAILED_PRECONDITION if a port is in use; INVALID_ARGUMENT if an address is
+   *   malformed
    */
   async start(): Promise<void> {
     const { identity, dhtPath, log } = this.#parts
@@ -204,8 +234,8 @@ export class Host implements Part, StreamOpener {
         await this.#register(protocol, listener, options)
       }
       await Promise.all([this.#node.start(), this.#known.load()])
-      // libp2p stores our addresses a second later. Until then, no peer could name us as a
-      // provider.
+      // Store our own addresses now. libp2p would only do so a second later, and until then no peer
+      // could list us as a provider.
       const own = this.#node.getMultiaddrs().map((addr) => multiaddr(withoutPeer(addr)))
       await this.#node.peerStore.patch(this.#node.peerId, { multiaddrs: own })
     } catch (error) {
@@ -217,7 +247,7 @@ export class Host implements Part, StreamOpener {
       connected: () => this.#facts.size,
       known: () => this.#known.all().length,
     })
-    // Starts mDNS.
+    // The first refresh starts mDNS.
     this.#monitor.refresh()
     this.#dialKnown(bootstrap)
     this.#reachability?.start()
@@ -229,6 +259,10 @@ export class Host implements Part, StreamOpener {
     this.#renewing.unref()
   }
 
+  /**
+   * Stops the host, closing its listeners, connections and DHT database. A stopped host can't be
+   * restarted.
+   */
   async stop(): Promise<void> {
     if (!this.#stopping.signal.aborted) {
       this.#stopping.abort(new DpsError('CANCELLED', 'this node is stopping'))
@@ -245,13 +279,23 @@ export class Host implements Part, StreamOpener {
     }
   }
 
-  /** Only for code in this module. Other modules use the methods. @throws FAILED_PRECONDITION before the start */
+  /**
+   * The underlying libp2p instance. It is meant only for code in the network module; other modules
+   * use the methods of this class.
+   *
+   * @throws FAILED_PRECONDITION if the host has not been started
+   */
   get libp2p(): DpsLibp2p {
     if (this.#node === undefined)
       throw new DpsError('FAILED_PRECONDITION', 'the host is not running')
     return this.#node
   }
 
+  /**
+   * The database of peers and provider records.
+   *
+   * @throws FAILED_PRECONDITION if the host is not running or has no database
+   */
   get store(): HostStore {
     if (this.#store === undefined)
       throw new DpsError('FAILED_PRECONDITION', 'the host is not running')
@@ -263,31 +307,45 @@ export class Host implements Part, StreamOpener {
     return kadProtocolOf(this.#init)
   }
 
-  /** Whether this node may connect to the peer without being asked by the user. */
+  /**
+   * Checks whether this node may connect to the peer on its own, without an explicit request from
+   * the user.
+   */
   #mayDial(peerId: string): boolean {
     return this.#init.membersOnly !== true || this.#members.isMember(peerId)
   }
 
-  /** Multiaddrs of this node for other peers, with its peer id. Empty before the start. */
+  /**
+   * Returns the multiaddrs that this node advertises to other peers, including its peer id. Empty
+   * before the host has started.
+   */
   addrs(): string[] {
     return this.#node?.getMultiaddrs().map((addr) => addr.toString()) ?? []
   }
 
-  /** Whether the internet can reach this node. Undefined if the node doesn't check it. */
+  /**
+   * Reports whether this node is reachable from the internet. Returns undefined if reachability
+   * checks are disabled.
+   */
   readonly reachability = () => this.#reachability?.status()
 
-  /** Protocols that this node serves. */
+  /** Returns the ids of the protocols that this node serves, sorted alphabetically. */
   protocols(): string[] {
     return this.#node?.getProtocols().sort() ?? []
   }
 
-  /** Closes all connections, and refuses new ones for this time. */
+  /** Closes all connections and rejects new ones for `durationMs`. */
   readonly isolate = (durationMs: number) => isolate(this.libp2p, this.#admission, durationMs)
 
+  /** Checks whether this node has at least one open connection to the peer. */
   isConnected(peerId: string): boolean {
     return this.#facts.has(peerId)
   }
 
+  /**
+   * Returns a description of each connected peer, with one entry per peer regardless of its number
+   * of connections.
+   */
   peers(): ConnectedPeer[] {
     const byPeer = new Map<string, Connection[]>()
     for (const connection of this.#node?.getConnections() ?? []) {
@@ -300,8 +358,9 @@ export class Host implements Part, StreamOpener {
   }
 
   /**
-   * Says how this node has looked for peers and what came of it, for a user who wonders why it has none: the interfaces
-   * of mDNS, and the latest error of each bootstrap address and known peer. The text is one line.
+   * Describes, in one line, how this node has searched for peers and with what result, for users
+   * who wonder why it has none. The text lists the mDNS interfaces and the latest error for each
+   * bootstrap address and known peer.
    */
   describeSearch(): string {
     return describeSearch({
@@ -311,12 +370,15 @@ export class Host implements Part, StreamOpener {
     })
   }
 
-  /** Returns the warnings for the node's health. Having no peers is not one, because most nodes are alone. */
+  /**
+   * Returns network warnings for the node's health report. Having no peers is not a warning,
+   * because most nodes run alone.
+   */
   problems(): { message: string; hint: string }[] {
     return this.#neighbours?.problems() ?? []
   }
 
-  /** Turns mDNS on, if the host has started without it. */
+  /** Enables mDNS if the host was started without it. */
   startMdns(): void {
     if (this.#neighbours !== undefined || this.#stopping.signal.aborted) return
     const interfaces = this.#monitor.refresh()
@@ -324,14 +386,14 @@ export class Host implements Part, StreamOpener {
     void this.#neighbours.use(interfaces)
   }
 
-  /** Peers remembered across restarts, connected or not. */
+  /** Returns the peers that are remembered across restarts, whether or not they are connected. */
   known(): KnownPeer[] {
     return this.#known.all()
   }
 
   /**
    * Connects to a multiaddr (with or without a peer id), or to a peer id whose addresses are known
-   * here or in the DHT. A multiaddr is remembered, and redialled until `disconnect`.
+   * locally or in the DHT. A multiaddr is remembered and redialled until `disconnect` is called.
    *
    * @returns the id of the connected peer
    * @throws DpsError INVALID_ARGUMENT, UNAVAILABLE, DEADLINE_EXCEEDED (after 15 s by default)
@@ -366,15 +428,16 @@ export class Host implements Part, StreamOpener {
     await this.libp2p.hangUp(peerId, options)
   }
 
-  /** Adds multiaddrs from another source, so that the peer can be dialled by its id. */
+  /** Records multiaddrs that were obtained elsewhere, so that the peer can be dialled by its id. */
   learn(peerId: string, addrs: readonly string[], options: AbortOptions = {}): Promise<void> {
     return this.#addresses.learn(peerId, addrs, options)
   }
 
   /**
-   * Connects to a peer whose addresses come from another source. Unlike with {@link connect}, it is not redialled.
+   * Connects to a peer using addresses that were obtained elsewhere. Unlike {@link connect}, this
+   * does not mark the peer to be redialled.
    *
-   * @throws the errors of {@link connect}
+   * @throws the same errors as {@link connect}
    */
   async introduce(
     peerId: string,
@@ -388,7 +451,10 @@ export class Host implements Part, StreamOpener {
     await this.connect(peerId, options)
   }
 
-  /** Returns a few multiaddrs at which one connected peer may reach another, without its id. Empty if none is known. */
+  /**
+   * Returns a few multiaddrs, without the peer id, at which the connected peer `asker` may be able
+   * to reach the connected peer `peerId`. Returns an empty array if none are known.
+   */
   addrsFor(peerId: string, asker: string): string[] {
     const { local = [], remote = [] } = this.#facts.get(peerId)?.referral ?? {}
     return this.#facts.get(asker)?.referral?.isLocal === false ? remote : local
@@ -400,9 +466,11 @@ export class Host implements Part, StreamOpener {
   }
 
   /**
-   * Measures one round trip in milliseconds, on a new stream. Connects first if necessary.
+   * Measures the round-trip time to a peer in milliseconds, using a new stream. Connects first if
+   * necessary.
    *
-   * @throws UNAVAILABLE if the peer can't be reached, DEADLINE_EXCEEDED if it doesn't answer in time
+   * @throws UNAVAILABLE if the peer is unreachable, DEADLINE_EXCEEDED if it does not respond in
+   *   time
    */
   async ping(peer: string, options: AbortOptions = {}): Promise<number> {
     const stream = await this.openStream(peer, PING_PROTOCOL, options)
@@ -413,10 +481,11 @@ export class Host implements Part, StreamOpener {
   }
 
   /**
-   * Finds the peer with this id, a unique prefix of its id (at least 6 characters), or this node
-   * name. Searches members, connected peers and known peers. If a member has the name, other peers
-   * with the same name are ignored. A complete id is returned without a search.
-   * @throws DpsError NOT_FOUND; INVALID_ARGUMENT if several peers match (the message lists them)
+   * Resolves a peer id, a unique id prefix (at least 6 characters) or a node name to a peer id. It
+   * searches cluster members, connected peers and known peers. If a member has the name, other
+   * peers with the same name are ignored. A complete id is returned without a search.
+   * @throws DpsError NOT_FOUND if no peer matches; INVALID_ARGUMENT if several peers match (the
+   *   message lists them)
    */
   async resolvePeer(prefixOrName: string): Promise<string> {
     const names = new Map<string, string | undefined>()
@@ -428,20 +497,21 @@ export class Host implements Part, StreamOpener {
   }
 
   /**
-   * Connects if necessary.
+   * Opens a stream to the peer for `protocol`, connecting first if necessary.
    *
-   * @throws UNAVAILABLE if the peer can't be reached, UNIMPLEMENTED if it doesn't support the protocol
+   * @throws UNAVAILABLE if the peer is unreachable, UNIMPLEMENTED if it doesn't support the
+   *   protocol
    */
   openStream(peerId: string, protocol: string, options: AbortOptions = {}): Promise<Stream> {
     return this.#streams.open(peerId, protocol, options)
   }
 
   /**
-   * Opens a stream on a connection that carries no other protocol opened by this node. Uses a
-   * connection that either side has reserved for this protocol, or dials a new one. Such a
-   * connection is not closed when there are too many.
+   * Opens a stream on a dedicated connection, on which this node opens no other protocol. It reuses
+   * a connection that either side has reserved for this protocol, or dials a new one. A reserved
+   * connection is not evicted when the connection limit is reached.
    *
-   * @param options.addrs multiaddrs to dial. The known addresses are tried too
+   * @param options.addrs multiaddrs to dial in addition to the peer's known addresses
    */
   openReservedStream(
     peerId: string,
@@ -451,21 +521,25 @@ export class Host implements Part, StreamOpener {
     return this.#streams.openReserved(peerId, protocol, options)
   }
 
-  /** Serves a protocol. May be called before the start. */
+  /**
+   * Registers a handler for incoming streams of a protocol. May be called before the host is
+   * started.
+   */
   async handle(protocol: string, listener: StreamListener, options: HandleOptions): Promise<void> {
     this.#handlers.set(protocol, { listener, options })
     if (this.#node !== undefined) await this.#register(protocol, listener, options)
   }
 
+  /** Removes the handler for a protocol, so that peers can no longer open streams for it. */
   async unhandle(protocol: string): Promise<void> {
     this.#handlers.delete(protocol)
     if (!this.#stopping.signal.aborted) await this.#node?.unhandle(protocol)
   }
 
   /**
-   * Lets a peer that has shown the token of a device use this node as a relay.
+   * Allows a peer that has presented a device token to use this node as a relay.
    *
-   * @returns a function that ends this permission. Call it only once
+   * @returns a function that revokes this permission. It must be called only once
    */
   admitDevice(peerId: string): () => void {
     const count = (by: number) => {
@@ -477,19 +551,27 @@ export class Host implements Part, StreamOpener {
     return () => count(-1)
   }
 
-  /** Closes every connection to a peer that keeps breaking a protocol. */
+  /** Closes all connections to a peer that repeatedly violates a protocol. */
   cutOff(peerId: string, reason: DpsError): void {
     this.#log.warn({ peer: peerId }, `disconnected a peer: ${reason.message}`)
     for (const connection of this.#streams.connectionsOf(peerId)) connection.abort(reason)
   }
 
-  /** Called when a peer's first connection is open. @returns removes the listener */
+  /**
+   * Registers a listener that is called when the first connection to a peer opens.
+   *
+   * @returns a function that removes the listener
+   */
   onConnect(listener: PeerListener): () => void {
     this.#onConnect.add(listener)
     return () => void this.#onConnect.delete(listener)
   }
 
-  /** Called when a peer's last connection is closed. @returns removes the listener */
+  /**
+   * Registers a listener that is called when the last connection to a peer closes.
+   *
+   * @returns a function that removes the listener
+   */
   onDisconnect(listener: PeerListener): () => void {
     this.#onDisconnect.add(listener)
     return () => void this.#onDisconnect.delete(listener)
@@ -503,7 +585,8 @@ export class Host implements Part, StreamOpener {
           stream.abort(new DpsError('ABORTED', 'other protocols use this connection'))
         } else listener(stream, connection.remotePeer.toString())
       },
-      // A protocol that is added during the start is registered by both.
+      // A protocol that is added while the host is starting is registered twice, by both `handle`
+      // and `start`.
       { ...options, force: true },
     )
   }

@@ -1,9 +1,11 @@
 /**
  * The libp2p host, peer discovery, and the request/response calls that every protocol uses.
  *
- * Goals: peers can be reached and found; calls have deadlines, cancellation, error codes and real
- * back-pressure on one long-lived stream per peer; a misbehaving peer harms no other.
- * Non-goals: the meaning of the calls (see exchange), and who may make them.
+ * Goals: peers can be found and reached; calls have deadlines, cancellation, error codes and
+ * end-to-end backpressure on one long-lived stream per peer; a misbehaving peer does not affect
+ * other peers.
+ *
+ * Non-goals: the meaning of the calls (see exchange), and who is authorized to make them.
  *
  * @example
  * const server = new CallServer({ streams: host, log }, { protocol, handlers, maxBodyBytes })

@@ -1,17 +1,25 @@
 /**
- * The ids of the protocols of members and devices contain the format, so peers of different formats open no stream.
- * This file finds out whether that is why a peer refuses one. It may also be still starting.
+ * Detects peers that use a different format version. The protocol ids of members and devices
+ * include the format, so peers with different formats can't open streams to each other. When a peer
+ * rejects a stream, this module checks whether that is the reason, since the peer might also just
+ * be starting up.
  */
 import type { Connection, Libp2p, NewStreamOptions, Stream } from '@libp2p/interface'
 import { DpsError, FORMAT, parseStamp, protocolId } from '../base/index.js'
 import { messagesOf } from './frames/messages.js'
 
-/** The node sends one message, `{"format":2}`. The same in all formats from 2 on. */
+/**
+ * The protocol on which a node reports its format in a single message, such as `{"format":2}`. It
+ * is the same in format 2 and all later formats.
+ */
 const FORMAT_PROTOCOL = '/dps/format/1.0.0'
 const ANSWER_BYTES_MAX = 256
 const ANSWER_MS = 5_000
 
-/** Tells every peer the format, but not the commit. */
+/**
+ * Serves the protocol that reports this node's format to any peer. The build's commit is not
+ * disclosed.
+ */
 export function serveFormat(node: Pick<Libp2p, 'handle'>): Promise<void> {
   const answer = Buffer.from(JSON.stringify({ format: FORMAT }))
   return node.handle(FORMAT_PROTOCOL, async (stream) => {
@@ -22,9 +30,11 @@ export function serveFormat(node: Pick<Libp2p, 'handle'>): Promise<void> {
 }
 
 /**
- * Like `connection.newStream`.
+ * Opens a stream like `connection.newStream`, but reports a clear error if the peer rejects the
+ * protocol because it uses a different format.
  *
- * @throws also FAILED_PRECONDITION with the reason OTHER_FORMAT
+ * @throws FAILED_PRECONDITION with the reason OTHER_FORMAT in that case, in addition to the errors
+ *   of `newStream`
  */
 export async function openStreamOn(
   connection: Connection,

@@ -1,19 +1,23 @@
-/** Chooses between a direct connection to a peer and one through another member of the cluster. */
+/**
+ * Chooses between a direct connection to a peer and one that is relayed through another cluster
+ * member.
+ */
 import type { Connection } from '@libp2p/interface'
 import { childController } from '../base/index.js'
 import type { HolePuncher } from './nat/hole-punch.js'
 import type { MemberRelay } from './relay/relay.js'
 
 /**
- * Time that a direct connection gets before a relay is tried too. A router drops packets from
- * strangers, so only time tells that a member can't be reached.
+ * Head start that a direct dial gets before a relay is also tried. Routers silently drop
+ * unsolicited packets, so only the lack of a response shows that a member is unreachable.
  */
 const DIRECT_FIRST_MS = 500
 
+/** Connects to a peer by racing a direct dial against a relay and hole punching. */
 export class PeerRoutes {
   readonly #relay: Pick<MemberRelay, 'hasRelayFor' | 'dial'>
   readonly #puncher: Pick<HolePuncher, 'punchedTo' | 'begin'>
-  /** Members whose last connection needed a relay. */
+  /** Members whose most recent connection needed a relay. */
   readonly #relayed = new Set<string>()
 
   constructor(
@@ -25,10 +29,10 @@ export class PeerRoutes {
   }
 
   /**
-   * Connects directly with `dial`, and at the same time through a relay if that takes long. If a
-   * hole to the peer is open, also punches another one, because the relay may be gone. The first
-   * connection wins.
-   * @param isReserved whether the connection is for Raft's messages
+   * Connects to a peer directly with `dial`, and also through a relay if that takes too long. If a
+   * hole-punched connection to the peer is open, it is used to punch another one as well, because
+   * the relay may be gone. The first connection to succeed is returned.
+   * @param isReserved whether the connection is reserved for Raft messages
    */
   async connect(
     peerId: string,
@@ -56,7 +60,7 @@ export class PeerRoutes {
       else this.#relayed.add(peerId)
       return connection
     } catch (error) {
-      // The reason why there is no direct connection says more.
+      // Report the error of the direct dial, which is the most informative.
       throw error instanceof AggregateError ? error.errors[0] : error
     } finally {
       attempt.abort()

@@ -1,4 +1,7 @@
-/** Opens streams to peers: on the right one of their connections, and through a relay if necessary. */
+/**
+ * Opens streams to peers, choosing the right connection for each stream and using a relay if
+ * necessary.
+ */
 import type { Connection, Stream } from '@libp2p/interface'
 import type { AbortOptions } from '../base/index.js'
 import type { Log } from '../observability/index.js'
@@ -16,11 +19,15 @@ export interface PeerStreamsInit {
   isMember(peerId: string): boolean
   isDevice(peerId: string): boolean
   libp2p(): DpsLibp2p
-  /** Time to connect to a peer and open the stream. */
+  /** Timeout for connecting to a peer and opening the stream. */
   timeoutMs: number
   log: Log
 }
 
+/**
+ * Opens streams on shared or reserved connections, with a timeout, and converts failures to
+ * `DpsError`.
+ */
 export class PeerStreams {
   readonly reserved: ReservedConnections
   readonly puncher: HolePuncher
@@ -30,7 +37,7 @@ export class PeerStreams {
 
   constructor({ connections, isMember, isDevice, libp2p, timeoutMs, log }: PeerStreamsInit) {
     this.#timeoutMs = timeoutMs
-    // Compares the text form, because creating a PeerId needs a parse.
+    // Compare ids as strings, because creating a PeerId requires parsing.
     this.connectionsOf = (peerId) =>
       connections().filter(({ remotePeer }) => remotePeer.toString() === peerId)
     this.#relay = new MemberRelay({
@@ -49,18 +56,25 @@ export class PeerStreams {
     })
   }
 
-  /** Registers the protocols of the relay, and the one that tells the format. */
+  /** Registers the relay protocols and the protocol that reports this node's format. */
   async serve(node: DpsLibp2p): Promise<void> {
     await serveFormat(node)
     await this.#relay.serve(node)
   }
 
+  /**
+   * Opens a stream for `protocol` on a shared connection to the peer, connecting first if
+   * necessary.
+   */
   open(peerId: string, protocol: string, options: AbortOptions): Promise<Stream> {
     return this.#within(peerId, protocol, options, (signal) =>
       this.reserved.openShared(peerId, protocol, signal),
     )
   }
 
+  /**
+   * Opens a stream for `protocol` on a reserved connection to the peer, dialling one if necessary.
+   */
   openReserved(
     peerId: string,
     protocol: string,

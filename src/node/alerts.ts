@@ -1,26 +1,33 @@
-/** The receivers of alerts: a webhook, and mail. */
+/** Creates and validates the receivers of alerts: a webhook or an email address. */
 import { DpsError } from '../base/index.js'
 import type { AlertAddresses } from '../healing/index.js'
 import { mailReceiver } from './mail.js'
 import { postJson } from './post-json.js'
 import { isHttpUrl, isMailAddress, isMailServer } from './settings.js'
 
-/** Limits the record of the cluster. */
+/**
+ * Maximum total size of the alert addresses, which bounds the size of their record in the cluster
+ * state.
+ */
 const ADDRESSES_BYTES_MAX = 8 * 1024
 
+/** Creates the receiver that delivers alerts by mail or to a webhook. */
 export function receiverOf(kind: 'mail' | 'webhook', addresses: AlertAddresses) {
   if (kind === 'mail') return mailReceiver(addresses)
   const { webhook } = addresses
   return {
     setting: 'alerts.webhook',
-    // The rest of the address is often the secret.
+    // Only the host is shown, because the rest of the URL is often a secret.
     title: new URL(webhook).host,
     send: (message: object, signal: AbortSignal) =>
       postJson(webhook, JSON.stringify(message), signal, 'the webhook'),
   }
 }
 
-/** Accepts either a webhook or the addresses for mail. @throws INVALID_ARGUMENT, whose message contains none of them */
+/**
+ * Validates that the addresses describe either a webhook or a mail channel.
+ * @throws INVALID_ARGUMENT otherwise. The error message never contains any of the addresses.
+ */
 export function checkAddresses(addresses: AlertAddresses): void {
   const { webhook, mail, mailServer, mailSender } = addresses
   const ofWebhook = () =>

@@ -1,23 +1,26 @@
-/** The record of what this node has done for others. */
+/** Tracks how much this node has stored, served and proven for other nodes. */
 import { PacedWorker, type Part, systemTime, type Table } from '../base/index.js'
 import type { Contribution } from '../gateway/index.js'
 import type { Log } from '../observability/index.js'
 
 const KEY = 'totals'
-/** A change is saved within this time, so a crash loses at most so much of the record. */
+/** Maximum delay before a change is saved, which bounds how much of the record a crash can lose. */
 export const CONTRIBUTION_SAVE_MS = 10_000
 const FIELDS = ['storedBytes', 'servedBytes', 'provenRanges'] as const
 
 export interface ContributionLedgerComponents {
   table: Pick<Table, 'get' | 'put'>
   log: Log
-  /** @default the system's */
+  /**
+   * Clock and timers to use.
+   * @default the system clock and timers
+   */
   time?: Pick<ConstructorParameters<typeof PacedWorker>[0], 'clock' | 'timers'>
 }
 
 /**
- * Counts this node's contribution since its data directory was created. It writes only after a change, so that the disk
- * of an idle node can sleep.
+ * Counts this node's contribution since its data directory was created. It writes only after a
+ * change, so that an idle node's disk can sleep.
  */
 export class ContributionLedger implements Part {
   readonly serviceId = 'contribution'
@@ -25,7 +28,10 @@ export class ContributionLedger implements Part {
   readonly #log: Log
   readonly #worker: PacedWorker
   readonly #totals: Contribution = { storedBytes: 0, servedBytes: 0, provenRanges: 0 }
-  /** Until the saved totals were added, `#totals` must not replace them. */
+  /**
+   * True once the saved totals have been added to `#totals`. Until then, `#totals` must not
+   * overwrite them.
+   */
   #isLoaded = false
   #isSaved = true
 
@@ -37,21 +43,29 @@ export class ContributionLedger implements Part {
     this.#worker = new PacedWorker({ ...time, log }, step, init)
   }
 
-  /** Never rejects, because a node can work without its record. The worker tries again to read it. */
+  /**
+   * Loads the saved totals. Never rejects, because the node can run without them and the worker
+   * retries the read.
+   */
   async start(): Promise<void> {
     await this.#load().catch(() => {})
     this.#worker.start()
   }
 
+  /** Stops the worker and saves any unsaved totals. */
   async stop(): Promise<void> {
     await this.#worker.stop()
     await this.#save().catch((err) => this.#log.warn({ err }, 'could not save the contribution'))
   }
 
+  /** Returns a copy of the current totals. */
   totals(): Contribution {
     return { ...this.#totals }
   }
 
+  /**
+   * Adds `amount` to one of the totals and schedules a save. Amounts of zero or less are ignored.
+   */
   add(field: keyof Contribution, amount: number): void {
     if (amount <= 0) return
     this.#totals[field] += amount

@@ -1,6 +1,19 @@
 /**
- * Implements the part of the API that is about the node itself: identity, status, health, swarm,
- * routing.
+ * Implements the part of the API that concerns the node itself: identity, readiness, status,
+ * health, swarm and routing.
+ *
+ * This class owns almost no state. It gathers facts from the other services, so that `/health`,
+ * `diag healthy` and `status` all share one definition of health. A node is unhealthy if it is not
+ * working, if the drive cannot be changed, if some files cannot be read, or if any of this is
+ * unknown. All other problems are listed as warnings.
+ *
+ * Status and health are needed most when something is broken, so they must respond even then. The
+ * health check waits for the disks and for a leader only for a bounded time, and the status omits
+ * the figures that depend on hanging or failing disks. Concurrent health checks share one scan for
+ * corrupt chunks, because every call that hangs on a disk blocks a thread.
+ *
+ * A caller whose access is limited to a scope gets a reduced status. It omits problems and
+ * node-wide figures, which could reveal information about other users' files.
  */
 import os from 'node:os'
 import type { CID } from 'multiformats/cid'
@@ -45,22 +58,36 @@ import type { NamespaceParts } from './namespace.js'
 import { type NodeSettings, nodeNameOf, withoutSecretSettings } from './settings.js'
 import type { SpaceParts } from './space.js'
 
-/** Default number of pings, sent one after the other as ping(8) does. */
+/** Default number of pings, which are sent sequentially as in ping(8). */
 const PING_COUNT = 4
-/** Shorter texts are not treated as the beginning of a peer id, because they may be a name. */
+/** Minimum length of a peer id prefix. A shorter string could be a node name. */
 const PREFIX_CHARS_MIN = 6
-/** Largest number of damaged chunks that are listed one by one. */
+/** Maximum number of corrupt chunks that are listed individually. */
 const DAMAGED_NAMED_MAX = 3
-/** The health waits this long for the disks, so that probes get an answer before they give up. */
+/**
+ * Maximum time that the health check waits for the disks, so that probes get a response before they
+ * time out.
+ */
 const DISKS_WAIT_MS = 10_000
-/** While the status waits for the disks, it checks at this interval whether they hang. */
+/**
+ * Interval at which a status request checks whether the disks are hanging while it waits for them.
+ */
 const HANG_POLL_MS = 500
-/** The health waits this long for a leader and for the state of the files, so that a start or an election is no alarm. */
+/**
+ * Maximum time that the health check waits for a leader and for the state of the files, so that a
+ * startup or an election does not raise a false alarm.
+ */
 const UNKNOWN_WAIT_MS = 3_000
 const UNKNOWN_POLL_MS = 50
-/** The status waits this long for the number of files that a spare is missing. A later one shows it. */
+/**
+ * Maximum time that a status request waits for the count of files that a spare is missing. If the
+ * count takes longer, a later request shows it.
+ */
 const COUNT_WAIT_MS = 1_000
-/** The summary and the problems of the cluster say the same as these alerts. */
+/**
+ * Ids of the alerts that are left out of the health report, because the summary and the cluster's
+ * problems already cover them.
+ */
 const REPEATED_ALERTS = ['no-failure-tolerated', 'no-leader']
 
 export interface ControlComponents {
@@ -77,7 +104,7 @@ export interface ControlComponents {
     Cluster,
     'brief' | 'timeWarnings' | 'problems' | 'failure' | 'open' | 'isElecting' | 'isSuperseded'
   >
-  /** Undefined if the settings name no cluster to join. */
+  /** Undefined if the settings do not specify a cluster to join. */
   automaticJoin: Pick<AutomaticJoin, 'isPending' | 'problems'> | undefined
   paths: Pick<NamespaceParts, 'problems'> & {
     namespace: Pick<Namespace, 'past' | 'publicPaths'>
@@ -88,11 +115,11 @@ export interface ControlComponents {
   collector: Pick<Collector, 'problems'>
   watch: Pick<ClusterWatch, 'cluster'>
   alertSenders: readonly Pick<AlertSender, 'problems'>[]
-  /** Undefined without a network. */
+  /** Tracks the reputation of peers. Undefined if this node runs without a network. */
   reputation: Pick<Reputation, 'recordOf'> | undefined
   contribution: { totals(): Contribution }
   workers: Pick<WorkerRegistry, 'list'>
-  /** Makes the report of this node anew. The health of the files is calculated from the reports. */
+  /** Regenerates this node's report, from which the health of the files is computed. */
   renewReport?(): Promise<unknown>
   askToStop(): void
 }
@@ -103,12 +130,16 @@ export interface ControlInit {
   peerId: string
 }
 
+/** Serves the API calls about the node itself, such as status, health, peers and diagnostics. */
 export class Control implements NodeControl {
   readonly #components: ControlComponents
   readonly #init: ControlInit
   readonly #startedAtMs = performance.now()
   #ready = false
-  /** Shared by all callers, because each call that hangs blocks a thread. */
+  /**
+   * The scan for corrupt chunks in progress. All callers share it, because each call that hangs
+   * blocks a thread.
+   */
   #findingDamage: Promise<NodeHealth['problems']> | undefined
 
   constructor(components: ControlComponents, init: ControlInit) {
@@ -116,28 +147,37 @@ export class Control implements NodeControl {
     this.#init = init
   }
 
+  /** Records that the node has finished starting up. */
   started(): void {
     this.#ready = true
   }
 
+  /** Records that the node is shutting down, so that it no longer reports being ready. */
   stopping(): void {
     this.#ready = false
   }
 
+  /**
+   * Returns whether the node can serve requests: it has started, is not joining or restoring, its
+   * disks are responding and its replica has not failed.
+   */
   ready(): boolean {
     const { automaticJoin, disks, cluster } = this.#components
-    // With a full disk the node still reads, and people must reach it to free space.
+    // A node with a full disk stays ready, because it can still serve reads and users must be able
+    // to reach it to free up space.
     const isStopped = cluster.failure !== undefined && cluster.failure.code !== 'RESOURCE_EXHAUSTED'
     const isJoining =
       automaticJoin?.isPending === true || this.#components.protectedDisks.isRestoring
     return this.#ready && !isJoining && !disks.isHanging && !isStopped
   }
 
+  /** Marks the node as not ready and requests a shutdown, without waiting for it. */
   stop(): void {
     this.#ready = false
     this.#components.askToStop()
   }
 
+  /** Returns the node's peer id, name, addresses, protocols and version. */
   async id(): Promise<NodeIdentity> {
     const { host } = this.#components
     const { settings, peerId, instanceId } = this.#init
@@ -152,6 +192,10 @@ export class Control implements NodeControl {
     }
   }
 
+  /**
+   * Collects the information shown by `status`. With a scope, problems and node-wide figures are
+   * omitted.
+   */
   async status({ scope, ...call }: CallOptions & ScopeOptions = {}): Promise<NodeStatus> {
     const { host, discovery, protectedDisks, spares, store, references, cluster, paths } =
       this.#components
@@ -163,12 +207,12 @@ export class Control implements NodeControl {
       return { files: await references.countKeptRoots(call), chunks, bytes }
     })
     const providing: DiscoveryStatus = (!scope && discovery?.status()) || { roots: 0, waiting: 0 }
-    // When no node is running, the command itself opens the cluster data here, to show its last
-    // known state.
+    // If no node is running, the command opens the cluster data itself here, in order to show the
+    // last known state.
     await this.#unlessDisksFail(call, () => cluster.open())
     const place = cluster.brief()
     const space = await ofEverybody(() => this.#components.space.meter.current())
-    // The last report may be older than the losses that are listed.
+    // Refresh the report, because it may predate the losses that are listed.
     if (paths.problems().length > 0) await this.#components.renewReport?.()
     const health = await this.health(call)
     const ifKnown = <T>(work: () => Promise<T>) =>
@@ -183,7 +227,8 @@ export class Control implements NodeControl {
     const publicPaths = await ifKnown(() =>
       paths.namespace.publicPaths({ ...call, stale: true, scope }),
     )
-    // The used bytes don't grow with a put of what the node has already, which would confirm a guess.
+    // Scoped users must not see the used bytes. Those do not grow when a put stores data that the
+    // node already has, which would confirm a guess about another user's files.
     const ownDisks = (await ofEverybody(() => protectedDisks.list(call))) ?? []
     if (!scope)
       await withDeadline(COUNT_WAIT_MS, 'a count', () => spares.count(), call).catch(() => {})
@@ -218,7 +263,10 @@ export class Control implements NodeControl {
     }
   }
 
-  /** @returns undefined if the disks hang or fail. The status is needed most then, and its health says why */
+  /**
+   * Runs `work`, but returns undefined if the disks are hanging or failing. The status is needed
+   * most in that situation, and its health section explains the cause.
+   */
   async #unlessDisksFail<T>(call: CallOptions, work: () => Promise<T>): Promise<T | undefined> {
     const { disks } = this.#components
     if (disks.isHanging) return undefined
@@ -239,9 +287,10 @@ export class Control implements NodeControl {
   }
 
   /**
-   * Combines all that this node knows about itself and its cluster. `/health`, `diag healthy` and `status` show it. It
-   * is not ok if this node doesn't work, if nothing can be changed, if something can't be read, or if one of these is
-   * not known. Other problems are warnings.
+   * Combines everything that this node knows about itself and its cluster into the health report
+   * shown by `/health`, `diag healthy` and `status`. `ok` is false if this node is not working, the
+   * drive cannot be changed, some files cannot be read, or any of this is unknown. All other
+   * problems are only warnings.
    */
   async health(call: CallOptions = {}): Promise<NodeHealth> {
     const { disks, space, watch } = this.#components
@@ -262,7 +311,8 @@ export class Control implements NodeControl {
     if (damage !== undefined) add('store', damage.message, damage.hint)
     const doesStoreWork = failing.length === 0 && damage === undefined
     const { cluster, automaticJoin, protectedDisks } = this.#components
-    // `disk restore` waits until there are no such problems, and fails with the second one.
+    // `disk restore` waits until no `restore` problems remain. If a second one is listed after this
+    // notice, the command fails with it.
     const { isRestoring } = protectedDisks
     if (isRestoring) add('restore', 'the drive is being restored from its disks')
     for (const { message, hint } of protectedDisks.problems())
@@ -273,7 +323,8 @@ export class Control implements NodeControl {
       add('cluster', message, hint)
     if (!this.#ready) add('node', 'the node is starting or stopping')
     const { files, alerts, peerId } = watch.cluster()
-    // Without a running node, nothing is known about the others. The problems of this node are listed above.
+    // Without a running node, nothing is known about the other nodes. This node's own problems were
+    // added above.
     const ofOthers = this.#init.settings.offline
       ? []
       : alerts.filter(({ id, node }) => node !== peerId && !REPEATED_ALERTS.includes(id))
@@ -281,7 +332,7 @@ export class Control implements NodeControl {
     const ok = problems.length === 0 && !isClusterHurt
     for (const alert of ofOthers)
       add(isDeviceAlert(alert) ? 'sync' : 'cluster', alert.message, alert.hint)
-    // Copies that are being made are no problem. Unreadable files have an alert.
+    // Copies that are being made are not a problem, and unreadable files have their own alert.
     const isShort = files && files.underReplicated > 0 && files.secondsLeft === undefined
     if (isShort && files.failuresTolerated >= 0 && !this.#init.settings.offline)
       add('files', 'some copies are missing', 'list the files: dps-node repair ls')
@@ -307,7 +358,10 @@ export class Control implements NodeControl {
     }
   }
 
-  /** What this node doesn't know about its cluster, even after a short wait. Undefined if another problem explains it. */
+  /**
+   * Waits briefly for a leader and for the cluster state, and describes whichever is still unknown.
+   * Returns undefined if both are known or another problem explains their absence.
+   */
   async #unknown(call: CallOptions): Promise<string | undefined> {
     const { cluster, watch } = this.#components
     if (this.#init.settings.offline) return undefined
@@ -325,7 +379,10 @@ export class Control implements NodeControl {
     return undefined
   }
 
-  /** The damaged chunks as problems. @throws DEADLINE_EXCEEDED if the disks don't answer, and their errors */
+  /**
+   * Returns the corrupt volumes and chunks as health problems.
+   * @throws DEADLINE_EXCEEDED if the disks don't respond, or any error that they report
+   */
   #damage(call: CallOptions): Promise<NodeHealth['problems']> {
     const find = async () => {
       const found: NodeHealth['problems'] = []
@@ -348,6 +405,7 @@ export class Control implements NodeControl {
     return withDeadline(DISKS_WAIT_MS, 'the disks of this node', () => finding, call)
   }
 
+  /** Lists the connected peers with their connection details and reputation. */
   async swarmPeers(): Promise<SwarmPeer[]> {
     const now = Date.now()
     return this.#host()
@@ -363,22 +421,30 @@ export class Control implements NodeControl {
       }))
   }
 
+  /** Returns the totals of what this node has stored, served and proven for other nodes. */
   async swarmContribution(): Promise<Contribution> {
     return this.#components.contribution.totals()
   }
 
+  /** Lists all known peers with their addresses. */
   async swarmAddrs(): Promise<PeerAddrs[]> {
     return this.#host().known()
   }
 
+  /** Connects to the peer at the given address and returns its peer id. */
   swarmConnect(addr: string, call: CallOptions = {}): Promise<string> {
     return this.#host().connect(addr, call)
   }
 
+  /**
+   * Connects to a peer at addresses that were learned from another source. Unlike with
+   * {@link swarmConnect}, the peer is not redialled later.
+   */
   swarmIntroduce(peerId: string, addrs: readonly string[], call: CallOptions = {}): Promise<void> {
     return this.#host().introduce(peerId, addrs, call)
   }
 
+  /** Closes the connection to a peer and returns its full peer id. */
   async swarmDisconnect(peer: string, call: CallOptions = {}): Promise<string> {
     const host = this.#host()
     const peerId = await host.resolvePeer(peer)
@@ -386,6 +452,10 @@ export class Control implements NodeControl {
     return peerId
   }
 
+  /**
+   * Yields the peers that provide a CID, starting with this node if it has the complete object. A
+   * `limit` of 0 means no limit.
+   */
   async *findProviders(
     cid: CID,
     { limit = 0, ...call }: CallOptions & { limit?: number } = {},
@@ -400,7 +470,7 @@ export class Control implements NodeControl {
       }
       found++
     }
-    // Without any connected peer, the search would wait for the first one.
+    // Without any connected peers, the search would block until the first one connects.
     if (found === limit && limit > 0) return
     if (host.peers().length === 0) return
     for await (const provider of discovery.findProviders(cid, call)) {
@@ -411,8 +481,8 @@ export class Control implements NodeControl {
   }
 
   /**
-   * Whether the complete content is stored here. A manifest may be stored without its chunks, but
-   * pinned, placed and announced contents are complete.
+   * Checks whether an object is stored completely on this node. A manifest may be stored without
+   * its chunks, so only pinned, placed and announced objects count as complete.
    */
   async #hasWhole(cid: CID, discovery: Discovery): Promise<boolean> {
     const { references } = this.#components
@@ -422,8 +492,8 @@ export class Control implements NodeControl {
   }
 
   /**
-   * Announces a content. @throws NOT_FOUND when it is not stored here, because peers rely on
-   * announcements.
+   * Announces to the swarm that this node provides a CID.
+   * @throws NOT_FOUND if it is not stored on this node, because peers rely on announcements
    */
   async provide(cid: CID, call: CallOptions = {}): Promise<{ peers: number }> {
     const discovery = this.#discovery()
@@ -433,11 +503,15 @@ export class Control implements NodeControl {
         hint: `fetch and keep it first: dps-node pin add ${formatCid(cid)}`,
       })
     }
-    // Peers that learn that the content is here must be allowed to read it.
+    // Peers that learn that this node has the object must also be allowed to read it.
     await this.#components.references.share([cid], call)
     return discovery.provide([cid], call)
   }
 
+  /**
+   * Pings a peer `count` times and yields each round-trip time or error.
+   * @throws INVALID_ARGUMENT if `peer` is this node
+   */
   async *ping(
     peer: string,
     { count, ...call }: CallOptions & { count?: number } = {},
@@ -464,6 +538,10 @@ export class Control implements NodeControl {
     }
   }
 
+  /**
+   * Collects a diagnostic report on the node, its process and its machine. Secret settings are left
+   * out.
+   */
   async diagnose(call: CallOptions = {}): Promise<unknown> {
     const { settings } = this.#init
     const disk = await fileSystemSpace(settings.dataDir)
@@ -488,6 +566,7 @@ export class Control implements NodeControl {
     }
   }
 
+  /** Returns the status of all background workers. */
   async workers(): Promise<WorkerStatus[]> {
     return this.#components.workers.list()
   }

@@ -2,8 +2,9 @@ import type { DpsNode } from './node.js'
 import type { NodeSettings } from './settings.js'
 
 /**
- * Creates a node; call its `start()` next. The code of the node (libp2p, LevelDB, the API server)
- * is loaded only here, because most commands need just the settings and a client.
+ * Creates a node without starting it; call its `start()` next. The node's code (libp2p, LevelDB,
+ * the API server) is imported lazily here, because most commands need only the settings and a
+ * client.
  */
 export async function createNode(settings: NodeSettings): Promise<DpsNode> {
   const { DpsNode } = await import('./node.js')

@@ -1,6 +1,6 @@
 /**
- * The data plane of a node: files by content and by path, and the exchange of chunks with other
- * nodes.
+ * Assembles the data plane of a node: access to files by CID and by path, and the exchange of
+ * chunks with other nodes.
  */
 
 import { type AbortOptions, type Part, systemTime } from '../base/index.js'
@@ -37,20 +37,24 @@ import type { Storage } from './storage.js'
 import { vaultReadingParts } from './vaults.js'
 
 /**
- * Longest wait until a recent publish counts as public. It usually takes a few milliseconds, but
- * more for a large publish or on a busy machine.
+ * Maximum time to wait for a recent publish to become public. This usually takes a few
+ * milliseconds, but can take longer for a large publish or on a busy machine.
  */
 const PUBLIC_WAIT_MS = 5_000
 
 export interface DataPlaneInit {
   storage: Storage
-  /** Undefined without a network. */
+  /** The network host. Undefined if this node runs without a network. */
   host: Host | undefined
   metadataParts: MetadataPlane
 }
 
 export type DataPlane = ReturnType<typeof dataPlane>
 
+/**
+ * Creates the services of the data plane, and returns them along with the `parts` to start, in
+ * order.
+ */
 export function dataPlane(environment: Environment, init: DataPlaneInit) {
   const { settings, peerId, meta, log, userDelays } = environment
   const { storage, host, metadataParts } = init
@@ -114,7 +118,7 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
   }
   const ipfs = ipfsOf(environment, init)
   parts.push(...ipfs.parts)
-  /** Started after the API, because it may take long. */
+  /** Services that are started after the API, because they may take a long time to start. */
   const background: Part[] = [...ipfs.background]
   if (swarm !== undefined && settings.provide.strategy !== 'none') {
     background.push(pinAnnouncer({ references, discovery: swarm.discovery, log }))
@@ -134,7 +138,10 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
   }
 }
 
-/** Offers published contents to programs that speak IPFS. Private clusters have none of it. */
+/**
+ * Creates the services that offer published files to IPFS software. Nodes in private clusters get
+ * none of them.
+ */
 function ipfsOf(environment: Environment, { storage, host }: DataPlaneInit) {
   const { settings, identity, log } = environment
   const parts: Part[] = []
@@ -142,7 +149,7 @@ function ipfsOf(environment: Environment, { storage, host }: DataPlaneInit) {
   const isOpen = settings.node.mode === 'hybrid' || settings.node.mode === 'cloud'
   if (!isOpen) return { contents: undefined, parts, background }
   const { gateway, announceThrough: bootstrap } = settings.ipfs
-  // IPFS nodes that find this one in the DHT fetch by Bitswap.
+  // IPFS nodes that find this node in the DHT fetch from it over Bitswap.
   const bitswap = settings.ipfs.bitswap || bootstrap.length > 0
   const { store, references } = storage
   const tables = { table: tableOf(environment, 'ipfs'), roots: tableOf(environment, 'ipfs-roots') }
@@ -158,7 +165,7 @@ function ipfsOf(environment: Environment, { storage, host }: DataPlaneInit) {
 
 type Online = DataPlaneInit & { host: Host }
 
-/** Finds other nodes that have a content, and fetches chunks from them. */
+/** Creates the services that find other nodes with a given CID and fetch chunks from them. */
 function swarmOf(
   environment: Environment,
   { storage, host, metadataParts }: Online,
@@ -191,7 +198,7 @@ function swarmOf(
       store,
       metadata: metadataParts.metadata,
       holders: (cid) => otherHoldersOf(metadataParts, host.peerId, cid),
-      // Nothing is public for a node that talks only to members.
+      // On a node that talks only to members, everything is private.
       isPrivate: async (cid) => isClusterOnly || isPrivateHere(metadataParts, cid),
       isMember: (peer) => metadataParts.members.isMember(peer),
       share: (cids) => references.share(cids),
@@ -204,7 +211,7 @@ function swarmOf(
   return { discovery, network, reputation, offers, parts: [client, discovery] as Part[] }
 }
 
-/** Sends chunks to other nodes, and stores chunks for members. */
+/** Creates the server that sends chunks to other nodes and stores chunks on behalf of members. */
 function chunkServerOf(
   { settings, log, metrics, userDelays }: Environment,
   init: Online & { files: FilesService; peerLeases: PeerLeases; offers: Offers },

@@ -1,4 +1,7 @@
-/** Connects the protected disks to the other parts of a node, and derives the settings of their members. */
+/**
+ * Wires the protected disks into the rest of the node, and derives the settings of their disk
+ * members.
+ */
 import { MEMORY_BYTES_MIN } from '../base/index.js'
 import { memberDirOf, type ProtectedDisk, ProtectedDisks } from '../machine/index.js'
 import type { Host } from '../network/index.js'
@@ -15,9 +18,16 @@ interface Planes {
   durability: DurabilityPlane
 }
 
-/** Leaves room for `-diskN` in a name of 63 characters. */
+/**
+ * Maximum length of the host's name in a disk member's name, which leaves space for `-diskN` within
+ * 63 characters.
+ */
 const NAME_CHARS_MAX = 54
 
+/**
+ * Creates the service that runs a disk member for each protected disk, and registers it with the
+ * machine report.
+ */
 export function protectedDisksOf(
   { settings, peerId, log }: Environment,
   { storage, host, metadataParts, durability }: Planes,
@@ -38,7 +48,10 @@ export function protectedDisksOf(
   return disks
 }
 
-/** A member has the settings of its host. Only the host serves clients, so a member gets the smallest memory budget. */
+/**
+ * Derives a disk member's settings from those of its host. Only the host serves clients, so a
+ * member gets the minimum memory budget.
+ */
 function memberSettings(
   settings: NodeSettings,
   machine: string,
@@ -48,7 +61,8 @@ function memberSettings(
   const [listen = '/ip4/127.0.0.1/tcp/0'] = network.listen.filter((addr) =>
     /\/tcp\/\d+$/.test(addr),
   )
-  // A member may be started again at any time, so it would accept later losses too.
+  // `acceptsLoss` is not passed on, because a member can be restarted at any time and would then
+  // accept later losses too.
   const { save: _save, spawnDiskMember: _spawn, acceptsLoss: _loss, ...shared } = settings
   return {
     ...shared,

@@ -1,6 +1,21 @@
 /**
- * The durability plane of a node: copies files to other nodes, frees unneeded chunks, and checks the
- * remaining ones.
+ * Assembles the durability plane of a node: the services that replicate files to other nodes, free
+ * unneeded chunks, verify the remaining ones, write to vaults, and raise alerts.
+ *
+ * This file only wires services together; their logic lives in `src/healing` and `src/vault`. They
+ * all share one view of the members and one index of the extents, so that repair planning, health
+ * reports and failure simulations agree with each other. While there is no leader, that view is
+ * corrected with this node's own connections and reports, because the member states in the replica
+ * can no longer be updated.
+ *
+ * The wiring also determines when garbage collection is safe. The collector is blocked after an
+ * unclean shutdown until the other full-time members have confirmed their files, and it spares
+ * chunks that may be a file's last copy.
+ *
+ * Some services depend on each other, such as the collector and `LastCopies`, or the monitor and
+ * the cluster watch. They are connected through closures that are called only after both exist.
+ * When a command runs without a node (`settings.offline`), the services are still created, but the
+ * background workers that need a running cluster are left out of `parts`.
  */
 
 import {
@@ -54,20 +69,27 @@ import { vaultWritingParts } from './vaults.js'
 
 export interface DurabilityPlaneInit {
   storage: Storage
-  /** Undefined without a network. */
+  /** The network host. Undefined if this node runs without a network. */
   host: Host | undefined
   metadataParts: MetadataPlane
   data: DataPlane
 }
 
-/** After each thousand entries of the chunk index, which take about two milliseconds. */
+/**
+ * Pause during a recount after every thousand chunk index entries, which take about two
+ * milliseconds to read.
+ */
 const RECOUNT_REST_MS = 10
 
-/** With more free space, garbage can wait for the regular collection. */
+/** Free space above which garbage can wait for the regular collection. */
 const SHORT_BYTES = 16 * 1024 ** 3
 
 export type DurabilityPlane = ReturnType<typeof durabilityPlane>
 
+/**
+ * Creates the services of the durability plane, and returns them along with the `parts` to start,
+ * in order.
+ */
 export function durabilityPlane(
   environment: Environment,
   { storage, host, metadataParts, data }: DurabilityPlaneInit,
@@ -89,7 +111,8 @@ export function durabilityPlane(
           reportAgeMs: (other) => reportOf(other)?.ageMs,
           nowMs: metadataParts.clock.now(),
         })
-  // With a damaged `meta/`, placements may never settle. That too looks like a cluster that doesn't answer.
+  // If `meta/` is corrupt, placements may never settle, which would be mistaken for an unresponsive
+  // cluster.
   const refuseDamagedMeta = () => {
     const damage = environment.meta.damage()
     if (damage !== undefined) throw damage
@@ -97,7 +120,7 @@ export function durabilityPlane(
   const settled = async (options: AbortOptions) => {
     await paths.settled(options).catch(async (cause) => {
       refuseDamagedMeta()
-      // A replica that can't write looks like a cluster that doesn't answer.
+      // A replica that cannot write because the disk is full looks like an unresponsive cluster.
       const isSilent = cause instanceof DpsError && cause.code === 'UNAVAILABLE'
       if (!isSilent || (await store.stats()).freeBytes >= TIGHT_BYTES) throw cause
       throw new DiskFullError('the disk is too full to find out what can be freed', { cause })
@@ -109,7 +132,8 @@ export function durabilityPlane(
   const changes = () => applied + references.changes + store.nextSequence
   const uncleanStart = new UncleanStart(
     {
-      // Copies on other kinds of nodes don't count, so nothing depends on them. Such a node may be off for weeks.
+      // Only full-time nodes are awaited. Copies on other nodes do not count towards redundancy,
+      // and those nodes may be offline for weeks.
       others: () => {
         const counted = records().filter(({ kind }) => kind === 'full-time')
         return cluster.others().filter((id) => counted.some(({ peerId }) => peerId === id))
@@ -161,7 +185,7 @@ export function durabilityPlane(
         refuseDamagedMeta()
         await settled(options)
       },
-      // Unlike `settled`, this ends also while the state keeps changing.
+      // Unlike `settled`, this resolves even while the state keeps changing.
       caughtUp: async (options) => {
         refuseDamagedMeta()
         paths.writes.endSharedTransaction()

@@ -6,16 +6,19 @@ import type { Log, Metrics, UserDelays } from '../observability/index.js'
 import type { DataDir, MetaDb } from '../store/index.js'
 import type { NodeSettings } from './settings.js'
 
-/** The objects that all planes of a node share. They are open before the first part is created. */
+/**
+ * The resources shared by all planes of a node. They are opened before the first service is
+ * created.
+ */
 export interface Environment {
   readonly settings: NodeSettings
   readonly instanceId: string
   readonly identity: Identity
   readonly peerId: string
   readonly dir: DataDir
-  /** The database for everything small: pins, references, known peers. */
+  /** Database for all small local records, such as pins, references and known peers. */
   readonly meta: MetaDb
-  /** The cluster's time. Dates that are stored, or by which something expires, come from it. */
+  /** Clock for the cluster time, which is used for all stored timestamps and expiry times. */
   readonly clock: ClusterClock
   readonly log: Log
   readonly audit: AuditLog
@@ -24,6 +27,7 @@ export interface Environment {
   readonly userDelays: UserDelays
 }
 
+/** Returns the named table of the `meta/` database, with string keys and binary values. */
 export function tableOf({ meta }: Pick<Environment, 'meta'>, name: string): Table {
   return meta.sublevel<string, Uint8Array>(name, { keyEncoding: 'utf8', valueEncoding: 'view' })
 }

@@ -1,4 +1,4 @@
-/** The gateway of a node: its API, and the file by which commands find it. */
+/** Assembles the gateway of a node: its API server, and the file through which commands find it. */
 import { randomBytes } from 'node:crypto'
 import { rm, writeFile } from 'node:fs/promises'
 import { resolve } from 'node:path'
@@ -37,6 +37,10 @@ export interface GatewayPlaneInit {
   askToStop(): void
 }
 
+/**
+ * Creates the API server and its supporting services. Returns the server, its access token, the
+ * `parts` to start, and the `ready` part, which must be started last.
+ */
 export async function gatewayPlane(environment: Environment, init: GatewayPlaneInit) {
   const { settings, instanceId, peerId, dir, meta, log, audit, metrics } = environment
   const { storage, host, metadataParts, data, durability, protectedDisks, askToStop } = init
@@ -45,7 +49,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
   const { files, ipfs, paths, discovery, reputation } = data
   const { collector, verifier, scrubber, copiesCheck, copies, drains, policies } = durability
   const { balancer, monitor, watch, failures, alerts } = durability
-  // Without a network, the replica is opened only on demand.
+  // Without a network, the replica is only opened on demand.
   const state = () => cluster.open().then(metadataParts.state)
   const control = new Control(
     {
@@ -177,7 +181,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
         }
         const owner = { peerId, clusterId: cluster.brief().id }
         const disk = await disks.add(path, { ...owner, capacityBytes })
-        // Without a majority it is not known. The disk was added all the same.
+        // The usable space is unknown without a quorum, but the disk has been added regardless.
         const usable = policies.additionalBytes(peerId, disk.leftBytes, call).catch(() => undefined)
         return { disk, usableBytes: await usable }
       },
@@ -209,8 +213,8 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
     },
     {
       token,
-      // The API of an offline node is only for the command that started it, so any free port
-      // will do.
+      // The API of an offline node serves only the command that started it, so any free port will
+      // do.
       ...(settings.offline ? { host: '127.0.0.1', port: 0 } : splitHostPort(settings.api.listen)!),
       lan: settings.api.lan && !settings.offline,
       saveLan: async (isOn) => await settings.save?.('api.lan', isOn),
@@ -259,7 +263,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
   if (!settings.offline) {
     parts.push(apiFile(dir.paths.api, () => ({ url: api.url, token, instanceId })))
   }
-  /** Started last: from then on the node reports that it is ready. */
+  /** Marks the node as ready. It is started after all other services. */
   const ready: Part = {
     serviceId: 'ready',
     start: async () => {
@@ -272,7 +276,10 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
   return { api, token, parts, ready }
 }
 
-/** Writes `api.json`, by which commands find the running node. Only the owner can read it. */
+/**
+ * Returns a service that writes `api.json`, through which commands find the running node, and
+ * removes it on shutdown. Only the owner can read the file.
+ */
 function apiFile(path: string, content: () => object): Part {
   return {
     serviceId: 'api-file',
@@ -287,7 +294,10 @@ function apiFile(path: string, content: () => object): Part {
   }
 }
 
-/** Loaded only if it is used. Commands that work without a node send nothing. */
+/**
+ * Creates the span exporter if tracing is configured, importing it only then. Commands that run
+ * without a node export no spans.
+ */
 async function spanExporterOf({ settings, peerId, log }: Environment) {
   const { log: logging, offline, version, node } = settings
   if (logging.traces === '' || offline) return undefined

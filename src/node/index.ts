@@ -1,8 +1,9 @@
 /**
- * The composition root: creates the parts of a node, and starts and stops them layer by layer.
+ * The composition root: creates the services of a node, and starts and stops them layer by layer.
  *
- * Goals: one place decides which part depends on which.
- * Non-goals: any other logic; it belongs to the parts.
+ * Goal: all dependencies between services are decided in one place.
+ *
+ * Non-goal: any other logic, which belongs in the services themselves.
  *
  * @example
  * const node = await createNode(settings)

@@ -1,4 +1,6 @@
-/** What this node tells the other members about its machine, for dashboards. */
+/**
+ * Builds the report about its machine that this node sends to the other members, for dashboards.
+ */
 import type { ProtectedDisks } from '../machine/index.js'
 import {
   type Cluster,
@@ -15,19 +17,20 @@ import type { Disks } from '../store/index.js'
 
 export interface MachineReporterComponents {
   storage: { disks: Pick<Disks, 'list' | 'damagedIds'> }
-  /** Undefined without a network. */
+  /** The network host. Undefined if this node runs without a network. */
   host: Pick<Host, 'peers'> | undefined
   cluster: Pick<Cluster, 'writeMs'>
   members: Pick<ClusterMembers, 'others'>
   metrics: Metrics
 }
 
+/** Collects this machine's disks, link latencies and transfer rates for the node's report. */
 export class MachineReporter {
-  /** Set when the API has started. */
+  /** Port of the API server, or 0 until it has started. */
   apiPort = 0
-  /** Set when the part that measures the space exists. */
+  /** Returns the latest measurement of disk usage. Assigned once the space meter exists. */
   space: () => SpaceUse | undefined = () => undefined
-  /** Set when that part exists. */
+  /** The service for protected disks. Assigned once it has been created. */
   protectedDisks: Pick<ProtectedDisks, 'isActive' | 'withoutMember'> | undefined
   readonly #components: MachineReporterComponents
   readonly #version: string
@@ -38,6 +41,7 @@ export class MachineReporter {
     this.#version = version
   }
 
+  /** Returns a fresh report. Transfer rates are averaged over the time since the previous call. */
   async report(): Promise<MachineReport> {
     const { storage, cluster } = this.#components
     const disks = [...(await storage.disks.list()), ...(this.protectedDisks?.withoutMember() ?? [])]
@@ -48,7 +52,8 @@ export class MachineReporter {
       version: this.#version,
       uptimeMs: Math.round(process.uptime() * 1000),
       disks: disks.slice(0, REPORTED_DISKS_MAX).map(({ path, ...disk }) => {
-        // The other members must know that a repair may bring files back.
+        // A disk with a corrupt volume is reported as failing, so that the other members know that
+        // a repair may bring files back.
         const state = damaged.includes(disk.id) ? 'failing' : disk.state
         // In a report, a capacity of 0 means that the disk is not ready.
         const capacityBytes = disk.capacityBytes || disk.usedBytes
@@ -74,7 +79,7 @@ export class MachineReporter {
       .map(({ peerId, latencyMs = 0 }) => ({ peerId, latencyUs: Math.round(latencyMs * 1000) }))
   }
 
-  /** How fast a counter of bytes has grown since the last call, per second. */
+  /** Returns the growth of a byte counter since the previous call, in bytes per second. */
   async #rate(name: string, direction: string): Promise<number> {
     const bytes = await this.#components.metrics.valueOf(name, { direction })
     const key = `${name} ${direction}`

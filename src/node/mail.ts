@@ -1,15 +1,18 @@
-/** Sends alerts by mail, through a server that the user has configured. */
+/** Sends alerts by email through an SMTP server that the user has configured. */
 import { unescape as decoded } from 'node:querystring'
 import { DpsError } from '../base/index.js'
 import type { AlertMessage, AlertReceiver } from '../healing/index.js'
 import { isLoopback } from '../parsing/index.js'
 
 export interface MailSettings {
-  /** The address that the mails go to. */
+  /** Email address of the recipient. */
   mail: string
-  /** The address that they come from. Empty: the one that they go to. */
+  /** Email address of the sender. If empty, the recipient's address is used. */
   mailSender: string
-  /** `smtp://` or `smtps://`, with name and password if the server wants them. */
+  /**
+   * URL of the server, starting with `smtp://` or `smtps://`. It includes a user name and password
+   * if the server requires them.
+   */
   mailServer: string
 }
 
@@ -17,6 +20,7 @@ const TIMEOUT_MS = 10_000
 const SERVER_HINT =
   'set it with: dps-node config set alerts.mail_server smtps://NAME:PASSWORD@mail.example.org'
 
+/** Creates an alert receiver that sends each alert as an email. */
 export function mailReceiver({
   mail,
   mailSender,
@@ -51,7 +55,7 @@ export function mailReceiver({
   }
 }
 
-/** Each mail uses a new connection, because alerts are rare. */
+/** Creates an SMTP transport. Each email uses a new connection, because alerts are rare. */
 async function openTransport(server: URL) {
   const { createTransport } = await import('nodemailer')
   const { protocol, hostname, port, username, password } = server
@@ -63,7 +67,7 @@ async function openTransport(server: URL) {
     ...(port !== '' && { port: Number(port) }),
     ...(username !== '' && {
       auth: { user: decoded(username), pass: decoded(password) },
-      // Others must not read the password on the way.
+      // The password must never cross the network unencrypted.
       requireTLS: !isHere,
     }),
     connectionTimeout: TIMEOUT_MS,
@@ -88,9 +92,9 @@ function mailText({ event, level, message, hint, time, cluster }: AlertMessage) 
 interface MailFailure {
   code?: string
   message: string
-  /** The answer of the mail server. */
+  /** The response from the mail server. */
   response?: string
-  /** Both are set by OpenSSL. */
+  /** Set by OpenSSL for TLS errors, along with `reason`. */
   library?: string
   reason?: string
 }
@@ -109,7 +113,7 @@ function mailError(cause: MailFailure, host: string): DpsError {
       cause,
     })
   }
-  // The message of OpenSSL names its source files.
+  // OpenSSL's own message is not shown, because it lists source files.
   const why = library === undefined ? message : `TLS fails at this port (${reason})`
   return new DpsError('UNAVAILABLE', `${host} can't be used to send mail: ${why}`, {
     hint: "check the server's name, its port and its encryption, and whether this machine can reach it",

@@ -1,4 +1,7 @@
-/** The metadata plane of a node: its replica of the cluster's state, and its membership. */
+/**
+ * Assembles the metadata plane of a node: its replica of the cluster state, and its membership in
+ * the cluster.
+ */
 
 import {
   type AbortOptions,
@@ -54,7 +57,7 @@ import type { Storage } from './storage.js'
 
 export interface MetadataPlaneInit {
   storage: Storage
-  /** Undefined without a network. */
+  /** The network host. Undefined if this node runs without a network. */
   host: Host | undefined
   members: ClusterMembers
   current: CurrentReplica
@@ -62,9 +65,16 @@ export interface MetadataPlaneInit {
 
 export type MetadataPlane = ReturnType<typeof metadataPlane>
 
-/** Longest tick. Elections and heartbeats are counted in ticks, and each tick wakes the process. */
+/**
+ * Maximum length of a Raft tick. Election timeouts and heartbeats are measured in ticks, and each
+ * tick wakes the process.
+ */
 const TICK_MS_MAX = 125
 
+/**
+ * Creates the services of the metadata plane, and returns them along with the `early` and regular
+ * `parts` to start, in order.
+ */
 export function metadataPlane(environment: Environment, init: MetadataPlaneInit) {
   const { host, members, storage, current } = init
   const { settings, dir, identity, peerId, clock, log, metrics } = environment
@@ -77,7 +87,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
     const absent = members.configuration.voters
       .map(peerOf)
       .filter((other) => other !== peerId && !host?.isConnected(other))
-    // All users see these names, so they contain no folders.
+    // These names are visible to all users, so they must not contain folder paths.
     const nameOf = (other: string) => {
       const { machine = other, diskPath } =
         members.records.find((each) => each.peerId === other) ?? {}
@@ -175,7 +185,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
   )
   const { metadata } = cluster
   const contribution = new ContributionLedger({ table: tableOf(environment, 'contribution'), log })
-  /** Parts that don't depend on others, so they may start at the same time as the host. */
+  /** Services without dependencies, which can start concurrently with the network host. */
   const early: Part[] = [contribution, direct, cluster]
   const machine = new MachineReporter(
     { storage, host, cluster, members, metrics },
@@ -219,7 +229,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
     { metadata, clock, timers, log },
     { path: dir.paths.raft, lazy: settings.offline },
   )
-  /** Parts that must start before those that use the metadata client. */
+  /** Services that must start before any service that uses the metadata client. */
   const parts: Part[] = [
     new TimeKeeper({ clock, timers, log, metadata: direct, table: tableOf(environment, 'time') }),
     quorumContact,
@@ -249,7 +259,10 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
       sealSchedule({ clock, timers, log, metadata }, settings.history),
     )
   }
-  /** Started last, because joining replaces the state that the other parts use. */
+  /**
+   * The automatic join is started last, because joining replaces the state that the other services
+   * use.
+   */
   const { join } = settings.cluster
   const automaticJoin =
     host === undefined || join === ''
@@ -297,9 +310,12 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
     s3Keys,
     setBacks,
     reportedLost,
-    /** Reads and checks all tables of this node's replica. */
+    /** Reads and verifies all tables of this node's replica. */
     scrub: async (options: AbortOptions) => current.replica?.scrub(options),
-    /** This node's replica, if it is open and works. */
+    /**
+     * Returns the state of this node's replica, or undefined if the replica is closed or has
+     * failed.
+     */
     state: () => (current.replica?.runner.failure ? undefined : current.replica?.machine),
   }
   return { ...services, machine, drills, reports, clock, feed, contribution, early, parts }
@@ -309,7 +325,10 @@ function reportedOf({ servedBytes, provenRanges }: Contribution) {
   return { servedBytes, provenRanges }
 }
 
-/** Returns the disk space of this node that files of the cluster may use. */
+/**
+ * Returns the disk space that the cluster's files may use on this node, and whether the node has
+ * all its files.
+ */
 async function ownReport(
   peerId: string,
   storage: Storage,
@@ -337,16 +356,20 @@ function networkOf(client: ClusterClient, host: Host) {
   }
 }
 
-/** Used without a network, when there is no other leader to propose to. */
+/**
+ * Stand-in for the peers of a node without a network, which has no other leader to forward
+ * proposals to.
+ */
 const NO_PEERS: Peers = {
   propose: () => Promise.reject(new DpsError('UNAVAILABLE', 'this node has no network')),
 }
 
 function ticksOf({ raft }: NodeSettings) {
   const { electionTimeoutMs } = raft
-  // At least three heartbeats per election timeout, so that one lost heartbeat has no effect.
+  // At least three heartbeats fit in an election timeout, so that a single lost heartbeat has no
+  // effect.
   const heartbeatMs = Math.min(raft.heartbeatMs, electionTimeoutMs / 3)
-  // Two ticks per heartbeat, so that times counted in ticks are accurate enough.
+  // Two ticks per heartbeat keep durations that are measured in ticks accurate enough.
   const tickMs = Math.max(1, Math.min(TICK_MS_MAX, Math.floor(heartbeatMs / 2)))
   const heartbeatTicks = Math.max(1, Math.round(heartbeatMs / tickMs))
   const electionTicks = Math.max(2 * heartbeatTicks, Math.round(electionTimeoutMs / tickMs))

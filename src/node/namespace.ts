@@ -1,6 +1,21 @@
 /**
- * Creates the parts of a node that belong to the namespace: its paths, and the files that this
- * node keeps for the cluster.
+ * Assembles the services of a node that belong to the namespace: those that read and write paths,
+ * and those that store this node's share of the cluster's files.
+ *
+ * The two groups meet in `PlacementSync`. Writes, pins and the holder's fetches all record their
+ * placements through this one instance, so it is the place that knows what the node must keep. The
+ * durability plane never touches it directly, and uses the small interface in
+ * {@link NamespaceParts} instead.
+ *
+ * Garbage collection relies on two barriers from that interface. `settled` waits until the local
+ * placements match the state exactly, and times out because that can never be confirmed without a
+ * quorum. `caughtUp` waits only for the changes committed before the call, so it also resolves on a
+ * busy cluster.
+ *
+ * With `lazy`, which is used by commands that run without a node, the state is read only on demand
+ * and the services that fetch from other nodes are not started. The helper functions at the end of
+ * the file answer questions from the local replica and the members' reports, and never wait for a
+ * quorum.
  */
 
 import type { CID } from 'multiformats/cid'
@@ -60,11 +75,14 @@ import { tableOf } from './environment.js'
 export interface NamespacePartsInit {
   metadata: Metadata
   cluster: Cluster
-  /** The table that stores which folders are kept on this node. */
+  /** Table that persists which folders are kept on this node. */
   keptTable: Table
-  /** Called with the number of bytes that this node has fetched to hold its share of the files. */
+  /**
+   * Called with the number of bytes that this node has fetched for its share of the cluster's
+   * files.
+   */
   onStored?(bytes: number): void
-  /** The cluster's clock. */
+  /** Clock that returns the cluster time. */
   clock: Clock
   feed: ChangeFeed
   history: History
@@ -79,12 +97,15 @@ export interface NamespacePartsInit {
   peerId: string
   /** Returns the nodes of the cluster that may hold files, including this one. */
   nodes(): readonly ClusterNode[]
-  /** Returns the peer ids of the spares that should get new files. @default none */
+  /**
+   * Returns the peer ids of the spares that should receive new files.
+   * @default none
+   */
   partTimeNodes?: () => readonly string[]
   hasQuarantined?: () => boolean
   userDelays?: UserDelays
   log: Log
-  /** Reads the cluster's state only when it is needed. */
+  /** If true, the cluster state is read only on demand. */
   lazy: boolean
 }
 
@@ -100,33 +121,43 @@ export interface NamespaceParts {
   pathLocks: PathLocks
   parts: Part[]
   /**
-   * Resolves when it is known what the cluster wants this node to keep. Rejects when it can't be
-   * found out.
+   * Resolves once this node knows exactly what the cluster wants it to keep. Rejects if that cannot
+   * be determined.
    */
   settled(options: AbortOptions): Promise<void>
   /**
-   * Returns those of these transactions, by the names of their leases, that have ended. What they have
-   * committed is placed here by then.
+   * Returns the given transactions, identified by their lease names, that have finished. By the
+   * time it resolves, everything that they committed is placed on this node.
    */
   endedTransactions(leases: readonly string[], options: AbortOptions): Promise<string[]>
-  /** Resolves when all that was committed before the call is placed here. */
+  /** Resolves once everything committed before the call is reflected in this node's placements. */
   caughtUp(options: AbortOptions): Promise<void>
-  /** Notes that these contents lack chunks on this node, so that it fetches them. */
+  /** Records that the given objects are missing chunks on this node, so that it fetches them. */
   noteIncomplete(cids: readonly CID[], options: AbortOptions): Promise<void>
   repairSlice: HolderFetch['repairSlice']
-  /** Files that must be stored on this node, and that no connected member can send it. */
+  /** Reports the files that should be stored on this node but that no connected member can send. */
   problems(): { message: string; hint: string }[]
   lostContents: HolderFetch['lostContents']
   onUnreplaced: HolderFetch['onUnreplaced']
-  /** Whether files are missing after a rebuild because this node has no room for them. */
+  /**
+   * Returns whether this node may still be restoring files after a rebuild, and whether it has run
+   * out of space for them.
+   */
   restoring(): Restoring
-  /** Returns the paths of these contents, according to this node's replica. */
+  /** Returns the paths that refer to the given CIDs, according to this node's replica. */
   pathsOf(cids: readonly CID[], options: AbortOptions): Promise<ReadonlyMap<string, string[]>>
 }
 
-/** Without a quorum the cluster's state is never certain, so waiting must end. */
+/**
+ * Timeout for `settled`. Without a quorum the cluster state is never certain, so the wait has to be
+ * bounded.
+ */
 const SETTLE_TIMEOUT_MS = 20_000
 
+/**
+ * Creates the namespace services and the services that keep this node's share of the files, without
+ * starting them.
+ */
 export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
   const { metadata, cluster, clock, references, store, network, peerId, log, lazy } = init
   const { files, known, hashes, feed, history, memberKeys, nodes, userDelays } = init
@@ -269,7 +300,7 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
     buckets,
     quotas: new Quotas(metadata),
     pathLocks,
-    // A command without a running node has nobody to ask, and no time for work in the background.
+    // A command that runs without a node has no peers to ask and no time for background work.
     parts: [
       placementSync,
       ...Object.values(janitor),
@@ -294,7 +325,8 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
     endedTransactions: async (leases, options) => {
       const view = await metadata.read(options)
       const { clusterId } = metadata.status()
-      // Before waiting, because the view goes on: what a transaction commits meanwhile may not be placed yet.
+      // Evaluated before waiting, because the view keeps advancing, and whatever a transaction
+      // commits during the wait may not be placed yet.
       const ended = leases.filter((lease) => isEnded(view, clusterId, lease))
       await placementSync.caughtUp(options)
       return ended
@@ -308,13 +340,16 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
   }
 }
 
-/** Returns the other nodes that keep a content, according to this node's replica. */
+/**
+ * Returns the other nodes that hold an object, with their addresses, according to this node's
+ * replica.
+ */
 export async function otherHoldersOf(
   { metadata, cluster }: { metadata: Metadata; cluster: Cluster },
   self: string,
   cid: CID,
 ): Promise<{ peerId: string; addrs: string[] }[]> {
-  // The replica may be unavailable for a moment. The content may still be found in the swarm.
+  // The replica may be briefly unavailable, but the object can still be found in the swarm.
   const view = await metadata.read({ stale: true }).catch(() => undefined)
   const holders = view === undefined ? [] : holdersOf(view, cid.bytes)
   return holders
@@ -322,7 +357,10 @@ export async function otherHoldersOf(
     .map((peerId) => ({ peerId, addrs: [...cluster.addressesOf(nodeIdOf(peerId, 0))] }))
 }
 
-/** Whether the content is private according to this node's replica; undefined without a replica. */
+/**
+ * Checks whether an object is private according to this node's replica. Returns undefined if there
+ * is no replica.
+ */
 export async function isPrivateHere(
   { metadata }: { metadata: Metadata },
   cid: CID,
@@ -331,7 +369,10 @@ export async function isPrivateHere(
   return view && isPrivate(view, cid)
 }
 
-/** The hash of a composed file, according to this node's replica; undefined if it is not known. */
+/**
+ * Returns the hash of a composed file according to this node's replica, or undefined if it is not
+ * known.
+ */
 export async function hashHere(
   { metadata }: { metadata: Metadata },
   cid: CID,
@@ -340,7 +381,9 @@ export async function hashHere(
   return view && hashOf(view, cid)
 }
 
-/** Returns the peer ids of the spares that are online and have room for a new extent. */
+/**
+ * Returns the peer ids of the spares that are online and have enough free space for a new extent.
+ */
 export function partTimeNodesOf({
   members,
   reports,
@@ -355,7 +398,10 @@ export function partTimeNodesOf({
   })
 }
 
-/** Returns the nodes that may hold files. They are online if this node can send them something. */
+/**
+ * Returns the nodes that may hold files. A node counts as online if this node can currently send
+ * data to it.
+ */
 export function nodesOf(
   {
     members,
@@ -378,7 +424,7 @@ export function nodesOf(
     const zone = domains.get(peerId) ?? ''
     const report = reports.of(peerId)
     const { freeBytes, capacityBytes } = report ?? UNKNOWN_SPACE
-    // A full node makes room, so it stays a candidate.
+    // With an overflow vault, a full node frees up space, so it remains a candidate.
     const streaming = overflows && {
       freeBytes: Math.max(1, freeBytes),
       roomBytes: report === undefined ? Infinity : report.usedBytes + freeBytes,
@@ -397,7 +443,7 @@ export function nodesOf(
       ...streaming,
     }
     if (peerId === self) return [{ ...place, isOnline: true }]
-    // A leaving or drained node is left out, because its files move to other nodes.
+    // A leaving or draining node is excluded, because its files are moving to other nodes.
     if (record?.leaving || !isCounted) return []
     const isThere = (record?.state ?? 'online') === 'online' && host?.isConnected(peerId) === true
     const isOnline = isThere && reports.of(peerId)?.diskTroubleMs === undefined

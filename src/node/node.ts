@@ -1,6 +1,6 @@
 /**
- * Composition root: creates the planes of a node in the order of their dependencies, then starts
- * their parts in the same order.
+ * The composition root: creates the planes of a node in dependency order, then starts their
+ * services in the same order.
  */
 
 import { randomUUID } from 'node:crypto'
@@ -56,14 +56,17 @@ import type { NodeSettings } from './settings.js'
 import { type Storage, storageOf } from './storage.js'
 
 /**
- * A complete peer. Start it only once; a stopped node can't be started again.
+ * A complete dps-node peer. It can be started only once; a stopped node cannot be restarted.
  *
  * Until `start` has resolved, `peerId`, `api`, `createLogin` and `addrs` throw FAILED_PRECONDITION.
  */
 export class DpsNode {
-  /** A random UUID that tells this run of the node from earlier and later ones. */
+  /** A random UUID that distinguishes this run of the node from earlier and later ones. */
   readonly instanceId = randomUUID()
-  /** Resolves when a client has asked the node to stop, when it has a {@link failure}, or when the node was stopped. */
+  /**
+   * Resolves when a client has asked the node to stop, when the node has hit a {@link failure}, or
+   * when it has been stopped.
+   */
   readonly stopped: Promise<void>
   readonly #settings: NodeSettings
   #askToStop!: (failure?: DpsError) => void
@@ -82,43 +85,56 @@ export class DpsNode {
     })
   }
 
-  /** The error because of which the node must be stopped, such as a missing disk in the pool below its data directory. */
+  /**
+   * The fatal error that requires the node to be stopped, if any. An example is a missing disk in
+   * the pool that holds its data directory.
+   */
   get failure(): DpsError | undefined {
     return this.#failure
   }
 
-  /** The libp2p peer id in base58btc, like `12D3KooW…`. It stays the same as long as the identity key does. */
+  /**
+   * The libp2p peer id in base58btc, such as `12D3KooW…`. It stays the same as long as the identity
+   * key does.
+   */
   get peerId(): string {
     return this.#parts().peerId
   }
 
-  /** URL of the API, and the token that it requires. The token must not be logged. */
+  /** The URL of the API and the token that it requires. The token must not be logged. */
   get api(): { url: string; token: string } {
     const { api, token } = this.#parts()
     return { url: api.url, token }
   }
 
-  /** Returns a URL that opens the web app, logged in. It works once and must not be logged. */
+  /** Returns a single-use URL that opens the web app already logged in. It must not be logged. */
   createLogin(): string {
     return this.#parts().api.createLogin()
   }
 
-  /** How other machines open the drive. Undefined if they can't connect. Waits a few seconds for the first certificate. */
+  /**
+   * Returns the address at which other machines can open the drive, or undefined if they cannot
+   * connect. Waits up to a few seconds for the first certificate.
+   */
   addressForOthers(): Promise<DriveAddress | undefined> {
     return this.#parts().api.addressForOthers()
   }
 
-  /** The multiaddrs at which peers can reach this node, each with `/p2p/<peer id>`. Empty without a network. */
+  /**
+   * Returns the multiaddrs at which peers can reach this node, each ending in `/p2p/<peer id>`.
+   * Empty if the node runs without a network.
+   */
   addrs(): string[] {
     return this.#parts().host?.addrs() ?? []
   }
 
   /**
-   * Starts all parts. If one fails, those that had started are stopped again.
+   * Starts all services. If one fails to start, those that had already started are stopped.
    *
-   * @throws FAILED_PRECONDITION if the node was started or stopped before, a port is taken, or the data directory is in
-   * use (`exitCode` 11). With `offline`, also if there is no data directory (`exitCode` 10)
-   * @throws DATA_LOSS if stored data is damaged, RESOURCE_EXHAUSTED if the disk is full
+   * @throws FAILED_PRECONDITION if the node was already started or stopped, a port is in use, or
+   *   the data directory is in use (`exitCode` 11). With `offline`, it is also thrown if there is
+   *   no data directory (`exitCode` 10).
+   * @throws DATA_LOSS if stored data is corrupt, RESOURCE_EXHAUSTED if the disk is full
    */
   async start(): Promise<void> {
     if (this.#starting !== undefined || this.#stopping !== undefined) {
@@ -131,13 +147,13 @@ export class DpsNode {
   }
 
   /**
-   * Stops all parts, each within a limited time. If the node is still starting, waits for that
-   * first. Repeated calls are harmless. Rejects at the end if some part did not stop.
+   * Stops all services, each with a timeout. If the node is still starting, it waits for that
+   * first. Idempotent. If any service fails to stop, it rejects after stopping the others.
    */
   stop(): Promise<void> {
     this.#stopping ??= (async () => {
       try {
-        // A failed start has already stopped its parts.
+        // A failed start has already stopped its services.
         const running = await this.#starting?.catch(() => undefined)
         await running?.stop()
       } finally {
@@ -155,13 +171,16 @@ export class DpsNode {
   }
 }
 
-/** The rows of `meta/` that a node can't make again by itself, besides its roots and leases. */
+/**
+ * The rows of `meta/` that a repair preserves because the node cannot regenerate them, in addition
+ * to its roots and leases.
+ */
 const SAVED_BY_REPAIR: SavedRows = {
   'automatic-join': (value) => value,
   durability: (value, key) => (key === 'unclean' ? value : undefined),
   ipfs: (value) => value,
   'ipfs-roots': (value) => value,
-  // Without the last look, which says that their files are kept.
+  // The saved scan is dropped, because it claims that the folder's files are already kept.
   'kept-folders': () => new Uint8Array(0),
   time: (value) => value,
 }
@@ -187,8 +206,8 @@ async function startParts(
   setDataDiskSize(await diskBytesOf(dir.paths.root))
   const undo: (() => Promise<unknown>)[] = [() => dir.close()]
   undo.push(async () => setDataDiskSize(Number.POSITIVE_INFINITY))
-  // Continues after an error: a part that does not stop must not keep the databases open and the
-  // lock taken.
+  // Continues after an error, because a service that fails to stop must not leave the databases
+  // open and the lock held.
   const stop = async () => {
     const errors: unknown[] = []
     for (let step = undo.pop(); step !== undefined; step = undo.pop()) {
@@ -249,7 +268,7 @@ async function startParts(
     const { parts, ...running } = await createParts(shared, askToStop)
     const lifecycle = new Lifecycle(parts)
     await lifecycle.start().catch((error) => {
-      // LevelDB's own error names neither the database nor a way out.
+      // LevelDB's own error does not say which database is affected or how to fix it.
       throw (toDpsError(error).code === 'INTERNAL' && meta.damage()) || error
     })
     undo.push(() => lifecycle.stop())
@@ -261,8 +280,9 @@ async function startParts(
 }
 
 /**
- * Creates all parts without starting them. Each plane is given those that it needs when it is
- * created, so nothing is set later.
+ * Creates all services without starting them. Each plane receives the planes that it depends on
+ * when it is created. A few callbacks that point the other way, such as `reports.findLost`, are
+ * assigned afterwards.
  */
 async function createParts(opened: Omit<Environment, 'clock' | 'audit'>, askToStop: () => void) {
   const { settings, peerId } = opened
@@ -286,7 +306,7 @@ async function createParts(opened: Omit<Environment, 'clock' | 'audit'>, askToSt
   const planes = { storage, host, metadataParts, data, durability, protectedDisks }
   const { api, token, ...gateway } = await gatewayPlane(environment, { ...planes, askToStop })
   const parts = [
-    // Started together, because some of them wait for the disk and one needs the processor.
+    // These start concurrently, because some of them wait for the disk while one needs the CPU.
     [storage.disks, ...(host === undefined ? [] : [host]), ...metadataParts.early],
     ...storage.parts,
     ...metadataParts.parts,
@@ -307,7 +327,8 @@ function memoryParts({ log, settings }: Environment, { hashes }: Storage): Part[
   const dropCaches = async () => {
     SlabPool.dropUnused()
     await hashes.endIdleThreads()
-    // A machine runs one of these per disk, and no client waits for one directly.
+    // Disk members compact their heap, because a machine runs one per disk and no client waits on
+    // them directly.
     if (settings.diskOf !== undefined) await compactHeap()
   }
   return processMemoryRelease(dropCaches, log)

@@ -5,10 +5,10 @@ import type { DataDir } from '../store/index.js'
 const CHECK_MS = 2_000
 
 /**
- * Stops the node when the pool below its data directory loses a disk, because it would otherwise write a state that
- * doesn't fit the files on that disk.
+ * Monitors the disk pool that holds the data directory, and stops the node if the pool loses a
+ * disk. Otherwise the node would write state that is inconsistent with the files on that disk.
  *
- * @returns a function that ends the watch
+ * @returns a function that stops the monitoring
  */
 export function watchPool(
   pool: NonNullable<DataDir['pool']>,

@@ -1,4 +1,4 @@
-/** Sends JSON to an address that the user has configured. */
+/** Sends JSON to user-configured HTTP endpoints, such as webhooks and trace collectors. */
 import { unescape as decoded } from 'node:querystring'
 import { DpsError } from '../base/index.js'
 
@@ -12,9 +12,13 @@ const REASONS: readonly [code: RegExp, reason: string][] = [
 ]
 
 /**
- * @param url a name and password in it are sent with HTTP's Basic authentication
- * @param receiver names it in errors
- * @throws UNAVAILABLE if the receiver can't be reached or refuses. The message doesn't contain the address, which may be secret
+ * Sends a JSON body in a POST request, with a 10-second timeout. Redirects are not followed.
+ *
+ * @param url the endpoint. A user name and password in the URL are sent with HTTP Basic
+ *   authentication.
+ * @param receiver the name of the endpoint in error messages
+ * @throws UNAVAILABLE if the receiver is unreachable or rejects the request. The message does not
+ *   contain the URL, which may be secret.
  */
 export async function postJson(
   url: string,

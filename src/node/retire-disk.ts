@@ -1,11 +1,17 @@
-/** Retires a disk of this node. If its other disks have too little room, files of the cluster move to other nodes first. */
+/**
+ * Retires a disk of this node. If the node's other disks don't have enough free space, some of the
+ * cluster's files are moved to other nodes first.
+ */
 import type { AbortOptions } from '../base/index.js'
 import type { Balancer, Collector } from '../healing/index.js'
 import type { ProtectedDisks } from '../machine/index.js'
 import { folderVaultsOf, type Getter, vaultNamed } from '../metadata/index.js'
 import { type Disks, isOnDriveOf, type RetireProgress } from '../store/index.js'
 
-/** Not all chunks are freed at once, and their records need some space too. */
+/**
+ * Safety factor for the number of bytes to move away, because not all chunks are freed immediately
+ * and their records take some space too.
+ */
 const MARGIN = 1.1
 
 export interface RetireDiskParts {
@@ -13,12 +19,17 @@ export interface RetireDiskParts {
   balancer: Pick<Balancer, 'moveBytesFrom'>
   collector: Pick<Collector, 'collect'>
   protectedDisks: Pick<ProtectedDisks, 'has' | 'retire'>
-  /** This node's replica, if it has one. */
+  /** Returns the state of this node's replica, if it has one. */
   state(): Promise<Getter | undefined>
   peerId: string
 }
 
-/** @throws NOT_FOUND, RESOURCE_EXHAUSTED if the other nodes have too little room as well */
+/**
+ * Moves all data off a disk and yields the progress. Once the disk is empty, the progress also
+ * lists the folder vaults on the same physical drive.
+ * @throws NOT_FOUND for an unknown disk, RESOURCE_EXHAUSTED if the other nodes don't have enough
+ *   free space either
+ */
 export async function* retireDisk(
   parts: RetireDiskParts,
   name: string,
@@ -50,14 +61,15 @@ async function* retireOwnDisk(
     }
     for await (const _ of collector.collect(options));
   }
-  // The move may have taken hours, and nobody has agreed to give up a disk that went meanwhile.
+  // The move may have taken hours, and the user has not agreed to give up a disk that went missing
+  // in the meantime.
   const mustBeOpen = lackingBytes > 0
   for await (const progress of disks.retire(name, { ...options, mustBeOpen })) {
     yield { ...progress, movedBytes: relievedBytes + progress.movedBytes }
   }
 }
 
-/** The names of the vaults that would be unplugged together with a disk. */
+/** Returns the names of the folder vaults that would be unplugged along with the given disk. */
 async function vaultsBeside(
   disk: string,
   state: Getter | undefined,

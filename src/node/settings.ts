@@ -1,4 +1,4 @@
-/** The settings that a node runs with, already validated. */
+/** The validated settings that a node runs with. */
 import type { ChildProcess } from 'node:child_process'
 import { isIP } from 'node:net'
 import { hostname } from 'node:os'
@@ -7,43 +7,76 @@ import type { LogLevel } from '../observability/index.js'
 
 export type Mode = 'local_only' | 'cluster_only' | 'hybrid' | 'cloud'
 
-/** Sizes are bytes, durations milliseconds. */
+/** The complete configuration of a node. Sizes are in bytes, and durations are in milliseconds. */
 export interface NodeSettings {
   /** Absolute path of the data directory. */
   dataDir: string
   /** Version of this program, sent to peers and clients. */
   version: string
-  /** Folder of the built web app. It is part of the package. */
+  /** Folder that contains the built web app, which ships with the package. */
   webDir?: string
   /**
-   * True without libp2p: only the API listens, and nothing is announced. Set by commands that run
-   * without a node.
+   * If true, the node runs without libp2p: only the API listens, and nothing is announced. Set by
+   * commands that run without a node.
    */
   offline: boolean
-  /** Rebuilds damaged volumes of chunks, their index and `meta/` at the start. Set by `verify --repair`. */
+  /**
+   * Rebuilds corrupt chunk volumes, the chunk index and `meta/` at startup. Set by
+   * `verify --repair`.
+   */
   repair: boolean
-  /** Accepts that the files on the missing disks of a pool are gone for good. Set by `verify --repair --force`. */
+  /**
+   * Accepts that the files on the missing disks of a pool are permanently lost. Set by
+   * `verify --repair --force`.
+   */
   acceptsLoss?: boolean
-  /** True when the command itself reports damaged chunks, so the log doesn't. Set by `verify`. */
+  /**
+   * Suppresses log lines about corrupt chunks, because the command reports them itself. Set by
+   * `verify`.
+   */
   reportsDamage?: boolean
-  /** How the user has called the program. The web app shows commands in this form. Set by `start`. */
+  /**
+   * How the user invoked the program, so that the web app can show commands in the same form. Set
+   * by `start`.
+   */
   commandForm?: CommandForm
-  /** Makes a setting last, like `api.lan`. Set by `start`. Without it, a change ends with the node. */
+  /**
+   * Persists a changed setting, such as `api.lan`. Set by `start`. Without it, a change lasts only
+   * until the node stops.
+   */
   save?: (key: string, value: unknown) => Promise<void>
-  /** Starts the process of a protected disk with these settings. Set by `start`. Without it, such disks don't run. */
+  /**
+   * Spawns the process for a protected disk with the given settings. Set by `start`. Without it,
+   * protected disks don't run.
+   */
   spawnDiskMember?: (settings: NodeSettings) => ChildProcess
-  /** Set for the member of one disk: its host's peer id and data directory, and the disk's folder. */
+  /**
+   * Set only for a disk member: the peer id and data directory of its host, and the folder of its
+   * disk.
+   */
   diskOf?: { machine: string; diskPath: string; hostDir: string }
-  /** The settings that no report may contain, as `section.property`. */
+  /** Settings that must never appear in a report, as `section.property`. */
   secrets: readonly string[]
-  /** With `isHostName`, no name was chosen: see {@link nodeNameOf}. `memoryBytes` 0: automatic. */
+  /**
+   * General node settings. `isHostName` means that no name was configured; see {@link nodeNameOf}.
+   * A `memoryBytes` of 0 chooses the memory budget automatically.
+   */
   node: { name: string; isHostName?: boolean; zone: string; mode: Mode; memoryBytes: number }
-  /** `decoders`: a folder whose libraries replace those of the package, or ''. */
+  /**
+   * Photo settings. `decoders` is a folder whose libraries replace the bundled ones, or an empty
+   * string.
+   */
   photos: { decoders: string }
   network: {
-    /** Multiaddrs, like `/ip4/0.0.0.0/tcp/4101`. So are `announce` and `bootstrap`. */
+    /**
+     * Multiaddrs to listen on, such as `/ip4/0.0.0.0/tcp/4101`. `announce` and `bootstrap` use the
+     * same format.
+     */
     listen: string[]
-    /** True if nobody has set `listen`. The node then also listens on IPv6, for the local network. */
+    /**
+     * True if `listen` was not configured. The node then also listens on IPv6 for the local
+     * network.
+     */
     isDefaultListen?: boolean
     announce: string[]
     bootstrap: string[]
@@ -51,110 +84,128 @@ export interface NodeSettings {
     upnp: boolean
     maxConnections: number
     maxPendingInbound: number
-    /** New connections per second from one address. */
+    /** Maximum number of new connections per second from one address. */
     inboundPerSecond: number
     dialTimeoutMs: number
   }
   api: {
-    /** HOST:PORT; port 0 takes a free one. */
+    /** Address of the API as HOST:PORT. Port 0 picks a free port. */
     listen: string
-    /** Whether the local network may use the port of `listen` too. */
+    /** Whether machines on the local network may also connect to the port in `listen`. */
     lan: boolean
-    /** The address of the node for its users, without a path. Empty: none. */
+    /** URL at which users reach the node, without a path. Empty if not configured. */
     publicUrl: string
-    /** IP addresses, CIDR ranges or `private`. */
+    /** Trusted reverse proxies, as IP addresses, CIDR ranges or `private`. */
     trustedProxies: string[]
-    /** Other machines that need no TLS, in the same form. */
+    /** Other machines that may connect without TLS, in the same format as `trustedProxies`. */
     plainHttpFrom: string[]
     allowedHosts: string[]
-    /** Paths of PEM files. Empty: the cluster signs a certificate. */
+    /**
+     * Path of the TLS certificate in PEM format; `key` is the path of its private key. If empty,
+     * the cluster signs a certificate.
+     */
     certificate: string
     key: string
-    /** HOST:PORT for clients with the shared key. Empty: none. */
+    /** HOST:PORT on which to listen for clients that use the shared key. Empty to disable. */
     sharedKeyListen: string
-    /** 64 hexadecimal digits. */
+    /** The shared key, as 64 hexadecimal digits. */
     sharedKey: string
     allowedOrigins: string[]
-    /** For how long a node without a quorum serves users, tokens and S3 keys. */
+    /** How long a node without a quorum keeps serving reads to users, tokens and S3 keys. */
     staleReadsMs: number
-    /** For how long it serves guests with a link. */
+    /** How long a node without a quorum keeps serving reads to guests with a link. */
     guestStaleReadsMs: number
   }
   s3: {
-    /** HOST:PORT for S3 clients only. Empty: they use the port of the API. */
+    /** HOST:PORT of a separate listener for S3 clients. If empty, they use the API port. */
     listen: string
-    /** Domains of virtual-hosted addresses. */
+    /** Domains for virtual-hosted-style bucket addresses. */
     domains: readonly string[]
     signatureV2: boolean
     staleReads: boolean
-    /** Other machines that may use `listen` without TLS: IP addresses, CIDR ranges or `private`. */
+    /**
+     * Other machines that may connect to `listen` without TLS, as IP addresses, CIDR ranges or
+     * `private`.
+     */
     plainHttpFrom: string[]
-    /** A key for all buckets that works on this node. Both empty: none. */
+    /**
+     * Access key that is valid for all buckets on this node. Disabled if both it and `secretKey`
+     * are empty.
+     */
     accessKey: string
     secretKey: string
-    /** Created at each start if they are missing. */
+    /** Buckets that are created at every startup if they don't exist. */
     buckets: string[]
   }
   ipfs: {
-    /** Whether the port of the API answers requests for IPFS blocks. */
+    /** Whether IPFS blocks are served on the API port. */
     gateway: boolean
-    /** Whether the port for peers does. */
+    /** Whether IPFS blocks are served over Bitswap on the peer port. */
     bitswap: boolean
-    /** Multiaddrs of the first peers in the DHT of IPFS. Empty: nothing is announced there. */
+    /** Multiaddrs of the bootstrap peers for the IPFS DHT. If empty, nothing is announced there. */
     announceThrough: string[]
   }
-  /** The server at which people may log in with their account there. `issuer` is its address. Empty: none. */
+  /**
+   * The OpenID Connect provider through which users may log in. `issuer` is its URL, or empty to
+   * disable it.
+   */
   openid: { issuer: string; clientId: string; clientSecret: string; claim: string }
   store: {
-    /** 0: limited only by the disk. */
+    /** Maximum size of the store. If 0, it is limited only by the disk. */
     capacityBytes: number
-    /** -1: by the size of the disk. */
+    /** Space to keep free on the disk. If -1, it is derived from the size of the disk. */
     reserveBytes: number
-    /** 0: a tenth of the disk. */
+    /** Maximum size of the cache. If 0, it is a tenth of the disk. */
     cacheMaxBytes: number
   }
   provide: { strategy: 'roots' | 'all' | 'none'; intervalMs: number }
   exchange: {
-    /** Ids of peers that may store chunks here and ask for replication. */
+    /** Ids of the peers that may store chunks on this node and request replication. */
     allow: string[]
-    /** Bytes per second to all peers together; 0: no limit. */
+    /** Maximum upload rate to all peers combined, in bytes per second. 0 means no limit. */
     uploadLimitBytes: number
   }
   raft: {
     /**
-     * A new leader is elected after one to two times this long without a message from the old
-     * one.
+     * Base election timeout. A new leader is elected after one to two times this duration without a
+     * message from the current leader.
      */
     electionTimeoutMs: number
     heartbeatMs: number
   }
   cluster: {
-    /** A token with which a new node joins. Empty: none. */
+    /** Token with which a new node joins a cluster automatically. Empty if not configured. */
     join: string
     suspectAfterMs: number
     offlineAfterMs: number
     replaceAfterMs: number
-    /** The copies on a node that is offline for this long are made again on others. */
+    /** How long a node may be offline before its copies are re-replicated to other nodes. */
     repairAfterMs: number
   }
-  /** With intervalMs 0, garbage is collected only on demand. */
+  /** Garbage collection settings. If `intervalMs` is 0, garbage is collected only on demand. */
   gc: { intervalMs: number }
-  /** The time in which each stored chunk is read once. 0: only on demand. */
+  /**
+   * Scrubbing settings. Every stored chunk is read once per `periodMs`, or only on demand if that
+   * is 0.
+   */
   scrub: { periodMs: number }
-  /** With intervalMs 0, blocks are made only on demand. */
+  /** History settings. If `intervalMs` is 0, blocks are sealed only on demand. */
   history: { intervalMs: number }
-  /** The addresses that alerts are sent to. Empty: none. Those of the webhook and of the mail server may contain a secret. */
+  /**
+   * Addresses to which alerts are sent, each empty if not configured. The webhook and mail server
+   * addresses may contain secrets.
+   */
   alerts: { webhook: string; mail: string; mailSender: string; mailServer: string }
   log: {
     level: LogLevel
     format: 'pretty' | 'json'
-    /** The address of an OpenTelemetry collector. Empty: none. */
+    /** URL of an OpenTelemetry collector. Empty to disable tracing. */
     traces: string
   }
 }
 
 /**
- * Splits HOST:PORT and removes the brackets of an IPv6 address. Undefined when the text is
+ * Splits HOST:PORT and strips the brackets from an IPv6 address. Returns undefined if the value is
  * malformed.
  */
 export function splitHostPort(value: string): { host: string; port: number } | undefined {
@@ -167,7 +218,7 @@ export function splitHostPort(value: string): { host: string; port: number } | u
   return { host, port }
 }
 
-/** Whether the text is an IP address or a valid DNS name, without a port. */
+/** Checks whether a value is an IP address or a valid DNS name, without a port. */
 export function isHost(value: string): boolean {
   if (/^[\d.]+$/.test(value)) return isIP(value) === 4
   return (
@@ -178,20 +229,23 @@ export function isHost(value: string): boolean {
   )
 }
 
+/** Checks whether a value is a valid `http:` or `https:` URL. */
 export function isHttpUrl(value: string): boolean {
   return /^https?:$/.test(URL.parse(value)?.protocol ?? '')
 }
 
+/** Checks whether a value looks like a single email address, without a display name. */
 export function isMailAddress(value: string): boolean {
   return /^[^\s@<>,;:"]+@[^\s@<>,;:"]+$/.test(value)
 }
 
+/** Checks whether a value is an `smtp://` or `smtps://` URL without a path, query or fragment. */
 export function isMailServer(value: string): boolean {
-  // These characters in a password would make a part of it the host.
+  // An unescaped `/`, `?` or `#` in the password would cause part of it to be parsed as the host.
   return /^smtps?:\/\/[^/?#]+\/?$/.test(value) && URL.canParse(value)
 }
 
-/** A copy of the settings for a report. */
+/** Returns a copy of the settings with all secrets masked, for use in reports. */
 export function withoutSecretSettings(settings: NodeSettings): unknown {
   const { secrets, save: _save, spawnDiskMember: _spawn, ...rest } = settings
   const copy = structuredClone(rest) as unknown as Record<string, Record<string, unknown>>
@@ -202,13 +256,19 @@ export function withoutSecretSettings(settings: NodeSettings): unknown {
   return copy
 }
 
-/** The default name of a node: the host name up to its first dot, as at most 63 letters, digits, `_` and `-`. */
+/**
+ * Returns the default name of a node: the host name up to its first dot, reduced to at most 63
+ * letters, digits, `_` and `-`.
+ */
 export function hostNameAsName(): string {
   const name = (hostname().split('.')[0] ?? '').replace(/[^A-Za-z0-9_-]+/g, '-').slice(0, 63)
   return name.replace(/^[-_]+/, '') || 'node'
 }
 
-/** The name of the node now. The machine can get another name while the node runs. */
+/**
+ * Returns the current name of the node. The default name follows the host name, which can change
+ * while the node is running.
+ */
 export function nodeNameOf({ node }: Pick<NodeSettings, 'node'>): string {
   return node.isHostName ? hostNameAsName() : node.name
 }

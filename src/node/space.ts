@@ -1,4 +1,7 @@
-/** The parts of a node that explain what takes its space, and what to do when none is left. */
+/**
+ * Assembles the services that explain what is using a node's disk space, and what to do when it
+ * runs out.
+ */
 import { lstat, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { DiskFullError, humanBytes, systemTime } from '../base/index.js'
@@ -32,12 +35,18 @@ export interface SpacePartsInit {
   data: DataPlane
   collector: Collector
   lastCopies: LastCopies
-  /** Returns another number whenever the stored chunks or their references may have changed. */
+  /**
+   * Returns a counter that changes whenever the stored chunks or their references may have changed.
+   */
   changes(): number
 }
 
 export type SpaceParts = ReturnType<typeof spaceParts>
 
+/**
+ * Creates the space meter and the queue for puts on a full disk, along with the functions that
+ * explain a full disk to the user.
+ */
 export function spaceParts(environment: Environment, init: SpacePartsInit) {
   const { dir, peerId, log, settings } = environment
   const { storage, metadataParts, data, collector, lastCopies, changes } = init
@@ -84,7 +93,7 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
     canStore: () => store.takesNew,
     overflow: async () => {
       const found = await outlook()
-      // The vault's writer learns from the report that this disk is full.
+      // The report tells the vault's writer that this disk is full.
       if (found !== undefined && clock.monotonicMs() - reportedMs >= REPORT_MS) {
         reportedMs = clock.monotonicMs()
         reports.refresh().catch(() => {})
@@ -98,7 +107,8 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
     if (use === undefined) return { holds: '', hint: otherwise }
     const { parts, hint } = explainSpace(use)
     const { freeBytes = 0 } = await store.stats().catch(() => ({ freeBytes: undefined }))
-    // Deleting begins with writes, so no command of the node can help.
+    // Deleting data requires writes first, so with this little space none of the node's commands
+    // can help.
     if (freeBytes + use.ballastBytes < 2 * TIGHT_BYTES)
       return { holds: `; this node holds ${parts}`, hint: NO_BALLAST }
     const isNeeded = use.filesBytes + use.uploadsBytes > use.garbageBytes + use.cacheBytes
@@ -113,7 +123,7 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
       hint: hint ? `${MORE_SPACE}, or ${hint}` : MORE_SPACE,
     }
   }
-  /** A full node refuses many writes in a row. They share one measurement. */
+  /** The most recent measurement. A full node rejects many writes in a row, so they share it. */
   let measured: { atMs: number; use: Promise<SpaceUse | undefined> } | undefined
   const recentUse = () => {
     const atMs = clock.monotonicMs()
@@ -125,7 +135,10 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
   return {
     meter,
     parts: [meter, room],
-    /** Call it when a write was refused. Adds to its error what takes the space, and how to free it. */
+    /**
+     * Extends the error of a rejected write with what is using the space and how to free it, and
+     * triggers a garbage collection.
+     */
     explain: async (error: DiskFullError, { isLimited }: { isLimited: boolean }) => {
       collector.collectSoon()
       if (isLimited) {
@@ -144,12 +157,15 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
       const { holds, hint } = await advice(await recentUse(), error.hint ?? MORE_SPACE)
       return new DiskFullError(`${error.message}${holds}`, { hint, cause: error })
     },
-    /** Warnings for `status` and `/health`. Everything still works, except storing more. */
+    /**
+     * Returns low-space warnings for `status` and `/health`. Everything still works except storing
+     * more data.
+     */
     problems: async (): Promise<{ message: string; hint: string }[]> => {
       const stats = await store.stats()
-      // The warnings of the disks name the real cause.
+      // The disk warnings already report the real cause.
       if (disks.unknownSize() !== undefined) return []
-      // The node frees its cache when it needs the space.
+      // Cache counts as free space, because the node evicts it on demand.
       const leftBytes = stats.leftBytes + (meter.latest()?.cacheBytes ?? 0)
       const own = async () => {
         const { holds, hint } = await advice(meter.latest(), `${MORE_SPACE}, or run: dps-node gc`)
@@ -164,14 +180,15 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
           ? [{ message: cluster, hint: 'see which nodes are full: dps-node node ls' }]
           : []),
       ]
-      // Disks are full from time to time while files pass them on their way to the vault.
+      // Disks are expected to fill up temporarily while files pass through them on their way to the
+      // vault.
       const overflow = problems.length > 0 ? await outlook().catch(() => undefined) : undefined
       return overflow?.canMove && overflow.failure === undefined ? [] : problems
     },
   }
 }
 
-/** While writes wait for room, this node reports its space this often. */
+/** Interval at which this node reports its disk usage while writes are waiting for space. */
 const REPORT_MS = 1000
 const EXPLAINED_MS = 15_000
 
@@ -179,17 +196,20 @@ const MORE_SPACE = 'give the node more space'
 
 const NO_BALLAST = 'first free 32 MiB on that disk: the node needs them to delete its own data'
 
-/** Adds up the files in the data directory and on the other disks, without the volumes of chunks. */
+/**
+ * Sums the sizes of the files in the data directory and on the other disks, excluding the chunk
+ * volumes.
+ */
 async function folderBytes(paths: DataDirPaths, disks: readonly string[]): Promise<FolderBytes> {
   const sums = { chunks: 0, history: 0, ballast: 0, other: 0 }
   const kinds = new Map<string, keyof FolderBytes>([[join(paths.raft, PAGES_DIRECTORY), 'history']])
   for (const disk of disks) kinds.set(join(disk, 'ballast'), 'ballast')
   const roots = new Set([paths.root, ...disks])
   const skipped = new Set([...roots, ...disks.map((disk) => join(disk, 'chunks'))])
-  /** Files with several names count once. */
+  /** Inodes already counted, so that hard-linked files count only once. */
   const linked = new Set<number>()
   const add = async (folder: string, inherited: keyof FolderBytes): Promise<void> => {
-    // Files may be deleted meanwhile.
+    // Files may be deleted during the walk.
     for (const name of await readdir(folder).catch((): string[] => [])) {
       const path = join(folder, name)
       if (skipped.has(path)) continue

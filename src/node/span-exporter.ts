@@ -1,5 +1,6 @@
 /**
- * Sends spans to an OpenTelemetry collector. They are lost if it doesn't answer: a node must not wait for it.
+ * Exports spans to an OpenTelemetry collector. Spans are dropped if the collector does not respond,
+ * because a node must never wait for it.
  *
  * Spec: https://opentelemetry.io/docs/specs/otlp/#otlphttp
  */
@@ -13,7 +14,7 @@ import {
 import { postJson } from './post-json.js'
 
 const SEND_EVERY_MS = 2_000
-/** Further ones are dropped until the next message is sent. */
+/** Maximum number of buffered spans. Additional ones are dropped until the next batch is sent. */
 const SPANS_MAX = 2_048
 const ERROR_CHARS_MAX = 300
 const LAST_SEND_MS = 2_000
@@ -22,12 +23,15 @@ const KIND_SERVER = 2
 const STATUS_ERROR = 2
 
 export interface SpanExporterInit {
-  /** The address of the collector, without `/v1/traces`. */
+  /** Base URL of the collector, without `/v1/traces`. */
   url: string
-  /** Describes this node. */
+  /** OpenTelemetry resource attributes that describe this node. */
   resource: Readonly<Record<string, string>>
 }
 
+/**
+ * Service that buffers finished spans and sends them to a collector in batches, as OTLP/HTTP JSON.
+ */
 export class SpanExporter implements Part, SpanRecorder {
   readonly serviceId = 'span exporter'
   readonly #log: Log
@@ -43,6 +47,7 @@ export class SpanExporter implements Part, SpanRecorder {
     this.#init = init
   }
 
+  /** Starts sending the buffered spans every two seconds. */
   async start(): Promise<void> {
     this.#timer = setInterval(() => {
       this.#sending = this.#sending.then(() => this.#send())
@@ -50,6 +55,7 @@ export class SpanExporter implements Part, SpanRecorder {
     this.#timer.unref()
   }
 
+  /** Sends the remaining spans, giving up after two seconds. */
   async stop(): Promise<void> {
     clearInterval(this.#timer)
     const deadline = setTimeout(() => this.#stopping.abort(), LAST_SEND_MS)
@@ -58,6 +64,7 @@ export class SpanExporter implements Part, SpanRecorder {
     clearTimeout(deadline)
   }
 
+  /** Buffers a finished span for the next batch, or drops it if the buffer is full. */
   add(span: EndedSpan): void {
     if (this.#spans.length >= SPANS_MAX) return
     const { name, traceId, parentSpanId, durationMs, requestId, error } = span
@@ -90,7 +97,7 @@ export class SpanExporter implements Part, SpanRecorder {
       await postJson(address, body, this.#stopping.signal, 'the collector of the spans')
       this.#isFailing = false
     } catch (err) {
-      // Once, until it works again.
+      // Logged only once, until a send succeeds again.
       if (!this.#isFailing)
         this.#log.warn({ err }, "spans are lost: the address in log.traces doesn't answer")
       this.#isFailing = true

@@ -1,4 +1,7 @@
-/** The storage of a node: chunks on its disk, and what must be kept. Needs no other node. */
+/**
+ * Assembles the local storage of a node: the chunks on its disks, and the references that say which
+ * to keep. It does not depend on any other node.
+ */
 import type { Part } from '../base/index.js'
 import { HashPool } from '../content/index.js'
 import { KnownFiles } from '../ingest/index.js'
@@ -7,7 +10,10 @@ import type { Environment } from './environment.js'
 
 export type Storage = ReturnType<typeof storageOf>
 
-/** @param isOnline whether other nodes may ask for chunks */
+/**
+ * Creates the disks, chunk store, references and hashing pool of a node.
+ * @param isOnline whether other nodes may request chunks
+ */
 export function storageOf(environment: Environment, { isOnline }: { isOnline: boolean }) {
   const { settings, peerId, dir, meta, clock, log, metrics } = environment
   const disks = new Disks(
@@ -22,7 +28,7 @@ export function storageOf(environment: Environment, { isOnline }: { isOnline: bo
     },
   )
   const store = disks.chunks
-  // A disk that is only full can still be read.
+  // A disk that is merely full can still be read.
   const hasAllDisks = () => disks.problems().every(({ code }) => code === 'RESOURCE_EXHAUSTED')
   const references = new References({ meta, store, hasAllDisks, clock, log }, { serves: isOnline })
   const hashes = new HashPool()
@@ -30,13 +36,16 @@ export function storageOf(environment: Environment, { isOnline }: { isOnline: bo
   const hashing: Part = { serviceId: 'hashes', stop: async () => hashes.close() }
   const watching: Part = {
     serviceId: 'disks',
-    // After the loss of a disk, each of the placed contents may be incomplete.
+    // After a disk is lost, any placed object may be incomplete.
     start: async () => disks.watch(() => references.incomplete.addAll(references.placed())),
   }
   const parts: Part[] = [references, hashing, ...(settings.offline ? [] : [watching])]
   return {
     makeRoom: (neededBytes: number) => makeRoom(dir.paths.disk, neededBytes),
-    /** Returns the folders with this node's data: the data directory, and the disks that are present. */
+    /**
+     * Returns the folders that contain this node's data: the data directory and all disks that are
+     * mounted.
+     */
     async folders(): Promise<string[]> {
       const present = (await disks.list()).filter(({ state }) => state !== 'missing')
       return [settings.dataDir, ...present.map(({ path }) => path)]

@@ -1,4 +1,7 @@
-/** The parts of a node for vaults. Reading comes first, because the data plane uses it. Writing uses the data plane. */
+/**
+ * Assembles the vault services of a node. The read side is created first, because the data plane
+ * uses it. The write side is created later, because it uses the data plane.
+ */
 import { cgroupMemory, type Part } from '../base/index.js'
 import type { CopiesService, ExtentOverview, Policies } from '../healing/index.js'
 import {
@@ -32,11 +35,12 @@ import type { Storage } from './storage.js'
 
 interface VaultReadingInit {
   storage: Storage
-  /** Undefined without a network. */
+  /** The network host. Undefined if this node runs without a network. */
   host: Host | undefined
   metadataParts: MetadataPlane
 }
 
+/** Creates the services that read cold files from vaults and track read times and traffic. */
 export function vaultReadingParts(
   environment: Environment,
   { host, metadataParts }: VaultReadingInit,
@@ -44,7 +48,7 @@ export function vaultReadingParts(
   const { settings, dir, peerId, clock } = environment
   const { metadata, memberKeys, state } = metadataParts
   const log = environment.log.child({ component: 'vault', service_id: 'vaults' })
-  // A removed node may still be connected, but it serves no vault.
+  // A removed node may still be connected, but it no longer serves any vault.
   const isConnected = (other: string) =>
     host?.isConnected(other) === true && !metadataParts.members.wasMember(other)
   const meter = new TrafficMeter({ metadata, log })
@@ -76,6 +80,10 @@ interface VaultWritingInit extends VaultReadingInit {
   overview: Pick<ExtentOverview, 'index'>
 }
 
+/**
+ * Creates the services that set up and write to vaults, along with the functions that report their
+ * status and alerts.
+ */
 export function vaultWritingParts(environment: Environment, init: VaultWritingInit) {
   const { settings, peerId, clock, metrics } = environment
   const { storage, host, metadataParts, reading, writes, copies, policies, overview, records } =

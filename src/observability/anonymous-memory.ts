@@ -1,6 +1,9 @@
 import { readFileSync } from 'node:fs'
 
-/** Returns the resident memory of a process without mapped files, in bytes. Undefined if it has exited, or this is not Linux. */
+/**
+ * Returns the resident memory of a process in bytes, excluding memory-mapped files. Returns
+ * undefined if the process has exited or the platform is not Linux.
+ */
 export function anonymousBytes(pid: number | 'self' = 'self'): number | undefined {
   try {
     const kibibytes = /^RssAnon:\s+(\d+) kB$/m.exec(

@@ -1,12 +1,16 @@
 import { delay } from '../base/index.js'
 
-/** The inspector's task doesn't keep the process alive, so a timer does until the task has begun. */
+/**
+ * How long a timer keeps the process alive while the inspector's task starts, because that task
+ * doesn't keep it alive by itself.
+ */
 const BEGIN_MS = 100
 
 /**
- * Collects garbage, and moves the remaining objects together, so that V8 can return half-empty pages to the system. An
- * ordinary collection moves only a few megabytes. Stops the process for about 4 ms for each megabyte of live objects.
- * Opens no port, and does nothing in a build of Node.js without the inspector.
+ * Runs a compacting garbage collection, so that V8 can return partly empty pages to the operating
+ * system. An ordinary collection moves only a few megabytes. This pauses the process for about 4 ms
+ * per megabyte of live objects. It uses the inspector without opening a port, and does nothing if
+ * Node.js was built without one.
  */
 export async function compactHeap(): Promise<void> {
   if (!process.features.inspector) return

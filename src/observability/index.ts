@@ -1,9 +1,10 @@
 /**
- * Log lines, metrics and request ids of a node.
+ * Logging, metrics and request IDs for a node.
  *
- * Goals: all log lines have the same fields, so that they can be searched by peer or request;
- * metrics belong to a node and not to the process, so that two nodes in one process stay separate.
- * Non-goals: deciding what is logged; sending logs anywhere (they go to stderr).
+ * Goals: all log lines use the same fields, so that they can be searched by peer or request; and
+ * metrics belong to a node rather than the process, so that two nodes in one process stay separate.
+ *
+ * Non-goals: deciding what is logged, and shipping logs anywhere (they go to stderr).
  *
  * @example
  * const log = await createLog({ level: 'info', format: 'json', bindings: { node_id, instance_id } })

@@ -1,16 +1,22 @@
-/** Calls the two functions of Linux's C library that Node.js doesn't offer. Each is optional: without it, a node only uses more memory. */
+/**
+ * Bindings for two functions of the Linux C library that Node.js doesn't expose. Both are optional:
+ * without them, a node merely uses more memory.
+ */
 
 const F_SETFD = 2
 const STANDARD_STREAMS = [0, 1, 2]
 
-/** Returns a function of the C library from its C prototype, or undefined if this system doesn't have it. */
+/**
+ * Binds a C library function given its C prototype. Returns undefined if the function is not
+ * available on this system.
+ */
 async function libcFunction<Call>(prototype: string): Promise<Call | undefined> {
   if (process.platform !== 'linux') return undefined
   try {
     const { load } = await import('koffi')
     return load(null).func(prototype) as Call
   } catch {
-    // The compiled module isn't installed, or the C library isn't glibc.
+    // Either the native module isn't installed, or the C library isn't glibc.
     return undefined
   }
 }
@@ -18,8 +24,9 @@ async function libcFunction<Call>(prototype: string): Promise<Call | undefined> 
 let mallocTrim: Promise<((paddingBytes: number) => number) | undefined> | undefined
 
 /**
- * Returns the free pages of the C heap to the system, with `malloc_trim(3)`. By itself, glibc returns only the end of
- * its heap, so a single buffer that outlives a transfer keeps all memory below it. Does nothing without glibc.
+ * Returns free pages of the C heap to the operating system using `malloc_trim(3)`. On its own,
+ * glibc only shrinks the top of its heap, so a single buffer that outlives a transfer pins all the
+ * memory below it. Does nothing without glibc.
  */
 export async function trimNativeHeap(): Promise<void> {
   mallocTrim ??= libcFunction('int malloc_trim(size_t padding)')
@@ -27,10 +34,16 @@ export async function trimNativeHeap(): Promise<void> {
   trim?.(0)
 }
 
-/** Replaces the program of this process, as `execve(2)` does. It keeps its id and its standard streams. */
+/**
+ * A function that replaces the current process image, like `execve(2)`. The process keeps its PID
+ * and its standard streams.
+ */
 export type Execve = (file: string, args: string[], env: NodeJS.ProcessEnv) => void
 
-/** Returns `process.execve`, or the C library's function before Node.js 22.15. Undefined if there is neither. Not for Windows. */
+/**
+ * Returns `process.execve`, falling back to the C library's `execve` before Node.js 22.15. Returns
+ * undefined if neither is available. Don't use it on Windows.
+ */
 export async function findExecve(): Promise<Execve | undefined> {
   if ('execve' in process) return process.execve as Execve
   type Strings = (string | null)[]

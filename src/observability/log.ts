@@ -1,4 +1,4 @@
-/** Structured log lines with documented fields. */
+/** Structured logging with a documented set of fields. */
 
 import { writeSync } from 'node:fs'
 import { pino } from 'pino'
@@ -17,20 +17,20 @@ export const LOG_FORMATS = ['pretty', 'json'] as const
 export type LogFormat = (typeof LOG_FORMATS)[number]
 
 /**
- * Fields of a log line. The named ones are stable (docs/internals/formats.md#logs). Others may be
- * added where a line needs them, in snake_case. `err` accepts any thrown value.
+ * The fields of a log line. The named fields are stable (docs/internals/formats.md#logs), and a
+ * line may add others in snake_case. `err` accepts any thrown value.
  */
 export interface LogFields {
-  /** The part of the node that wrote the line, e.g. `exchange`. */
+  /** The component that wrote the line, for example `exchange`. */
   component?: string
-  /** The other peer's id. */
+  /** The ID of the remote peer. */
   peer?: string
   request_id?: string
   trace_id?: string
-  /** This node's peer id. */
+  /** This node's peer ID. */
   node_id?: string
   service_id?: string
-  /** A new id at each start of the process. */
+  /** Identifies the current run of the process. It changes on every start. */
   instance_id?: string
   err?: unknown
   [field: string]: unknown
@@ -41,7 +41,7 @@ export interface LogFn {
   (fields: LogFields, message: string): void
 }
 
-/** A structured logger with the interface of pino. */
+/** A structured logger with a pino-compatible interface. */
 export interface Log {
   trace: LogFn
   debug: LogFn
@@ -49,44 +49,59 @@ export interface Log {
   warn: LogFn
   error: LogFn
   fatal: LogFn
-  /** Returns a log that adds `fields` to each line. */
+  /** Returns a child logger that adds `fields` to every line. */
   child(fields: LogFields): Log
-  /** Check this before a line that is expensive to build. */
+  /** Checks whether lines at `level` are written. Call it before building an expensive log line. */
   isLevelEnabled(level: LogLevel): boolean
   /**
-   * Where the background workers of this node report. Children have the same registry, so every
-   * part that has a log can have workers. Missing for parts that are used without a node.
+   * The registry of this node's background workers. Child loggers share it, so any component that
+   * has a logger can register workers. Missing for components that are used without a node.
    */
   readonly workers?: WorkerRegistry
 }
 
-/** Receives complete lines, each with a newline at its end. */
+/** A sink that receives complete log lines, each ending in a newline. */
 export interface LogDestination {
   write(line: string): unknown
 }
 
 export interface LogInit {
-  /** @default 'info' */
+  /**
+   * The minimum level to log.
+   * @default 'info'
+   */
   level?: LogLevel
-  /** @default 'json' */
+  /**
+   * The output format.
+   * @default 'json'
+   */
   format?: LogFormat
-  /** Fields that are added to every line: `node_id`, `instance_id`. */
+  /** Fields added to every line, such as `node_id` and `instance_id`. */
   bindings?: LogFields
-  /** Colours in the pretty format. @default false */
+  /**
+   * Whether the pretty format uses colors.
+   * @default false
+   */
   colors?: boolean
-  /** @default stderr, written synchronously, so that the last line before a crash is not lost */
+  /**
+   * Where log lines are written.
+   * @default stderr, written synchronously so that the last line before a crash is not lost
+   */
   destination?: LogDestination
-  /** See {@link Log.workers}. */
+  /** The worker registry that the logger exposes as {@link Log.workers}. */
   workers?: WorkerRegistry
 }
 
 const STDERR = 2
-/** Time between two attempts to write to a pipe whose reader is slow. */
+/** Delay, in milliseconds, before retrying a write to a pipe whose reader is slow. */
 const BUSY_MS = 10
 
-/** Writes synchronously. A line that can't be written, for example on a full disk, is dropped. */
+/**
+ * Returns a destination that writes synchronously to a file descriptor. Lines that can't be
+ * written, for example because the disk is full, are dropped.
+ */
 function descriptorDestination(descriptor: number): LogDestination {
-  /** True if only the beginning of the last line was written. */
+  /** True if the last line was only partially written. */
   let isTorn = false
   return {
     write(line) {
@@ -106,8 +121,9 @@ function descriptorDestination(descriptor: number): LogDestination {
 }
 
 /**
- * Creates a node's log. Asynchronous because the pretty printer is only loaded if it is used. It
- * runs in this thread, because worker transports start slowly and can't be bundled.
+ * Creates a node's logger. It is asynchronous because the pretty printer is loaded only when
+ * needed. The printer runs on the calling thread, because pino's worker transports start slowly and
+ * can't be bundled.
  */
 export async function createLog(init: LogInit = {}): Promise<Log> {
   const { level = 'info', format = 'json', bindings = {}, colors = false } = init
@@ -124,7 +140,8 @@ export async function createLog(init: LogInit = {}): Promise<Log> {
     },
     format === 'json' ? destination : await prettyDestination(destination, colors),
   )
-  // A child of pino has its parent as its prototype. Its type takes every unknown property for a level.
+  // Child loggers inherit `workers`, because pino makes the parent their prototype. The cast is
+  // needed because pino's type treats every unknown property as a log level.
   return Object.assign(log as unknown as Log, init.workers && { workers: init.workers })
 }
 
@@ -132,16 +149,16 @@ async function prettyDestination(
   destination: LogDestination,
   colorize: boolean,
 ): Promise<LogDestination> {
-  // In a bundle, a CommonJS module has its exports only under `default`.
+  // In a bundle, the exports of a CommonJS module are only available under `default`.
   const { default: pinoPretty } = await import('pino-pretty')
   const pretty = pinoPretty.prettyFactory({
     colorize,
     messageKey: 'message',
     translateTime: 'SYS:yyyy-mm-dd HH:MM:ss.l',
-    // The component is shown before the message. The other fields are the same on all lines of a
-    // process.
+    // The component is shown before the message, and the other fields are the same on every line
+    // from a process.
     ignore: 'node_id,instance_id,component,service_id',
-    // This format is for people. Programs should read the JSON format.
+    // This format is meant for humans. Programs should parse the JSON format.
     singleLine: true,
     messageFormat: '{if component}{component}: {end}{message}',
   })
@@ -149,8 +166,8 @@ async function prettyDestination(
 }
 
 /**
- * Converts a thrown value to log fields: the code, the causes, and the stack only for unexpected
- * errors.
+ * Converts a thrown value to log fields: its code, message and causes. The stack trace is included
+ * only for unexpected errors.
  */
 export function describeError(thrown: unknown): Record<string, unknown> {
   const error = toDpsError(thrown)
@@ -162,7 +179,7 @@ export function describeError(thrown: unknown): Record<string, unknown> {
   return described
 }
 
-// Causes can have causes of their own, and can even contain a cycle.
+// Maximum number of nested causes to log. A chain of causes can be long, or even cyclic.
 const CAUSES_MAX = 5
 
 function describeCause(cause: unknown): string {
@@ -174,7 +191,7 @@ function describeCause(cause: unknown): string {
   return messages.join(': ')
 }
 
-/** A log that discards all lines, for parts that are used without a node. */
+/** A logger that discards everything, for components that are used without a node. */
 export const silentLog: Log = {
   trace: () => {},
   debug: () => {},
@@ -186,7 +203,7 @@ export const silentLog: Log = {
   isLevelEnabled: () => false,
 }
 
-/** The dependencies of every part that has a background worker. */
+/** The dependencies shared by every component that runs a background worker. */
 export interface WorkerComponents extends PacedWorkerComponents {
   log: Log
 }

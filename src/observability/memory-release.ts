@@ -1,9 +1,11 @@
 /**
- * Keeps the memory of a process close to what it needs. See docs/decisions/0110-memory-budget.md.
+ * Keeps the memory use of a process close to what it needs. See
+ * docs/decisions/0110-memory-budget.md.
  *
- * V8 collects garbage only when a process allocates, lets 64 MiB of dead buffers pile up first, and hands them to a C
- * library that keeps them. So two workers watch the size of the process: one frees what a job has left, and one limits
- * the garbage during a job if the budget is small.
+ * V8 collects garbage only while the process allocates, lets 64 MiB of dead buffers accumulate
+ * first, and then frees them to a C library that holds on to the memory. Two workers therefore
+ * monitor the size of the process: one releases the memory that a finished job left behind, and the
+ * other limits garbage during a job if the budget is small.
  */
 import { runInNewContext } from 'node:vm'
 import {
@@ -20,26 +22,32 @@ import { anonymousBytes } from './anonymous-memory.js'
 import { trimNativeHeap } from './libc.js'
 
 export interface MemoryReleaseComponents extends PacedWorkerComponents {
-  /** The CPU time of the process so far, and the memory that it uses. */
+  /** Returns the CPU time that the process has used so far, and its current memory use. */
   usage(): { cpuMs: number; bytes: number }
-  /** The bytes that all processes of the container or service may still allocate together. Infinity without a limit. */
+  /**
+   * Returns the number of bytes that all processes in the container or service may still allocate,
+   * or Infinity if there is no limit.
+   */
   freeBytes(): number
-  /** Runs a full garbage collection, which stops the process for some 50 ms. */
+  /** Runs a full garbage collection, which pauses the process for about 50 ms. */
   collect(): Promise<void>
-  /** Frees what the process keeps for the next job, such as threads and pools. */
+  /** Frees resources that the process keeps ready for the next job, such as threads and pools. */
   dropCaches(): Promise<void>
-  /** Returns memory that is already free to the system. */
+  /** Returns already freed memory to the operating system. */
   trim(): Promise<void>
 }
 
 const MIB = 2 ** 20
 
 const RELEASE_STEP_MS = 5_000
-/** The process is idle while it uses less than this part of one core. */
+/** CPU usage, as a fraction of one core, below which the process counts as idle. */
 const IDLE_CPU_MAX = 0.05
-/** During a job, trimming takes at most this part of the time. It can take 250 ms if the C heap is fragmented. */
+/**
+ * Maximum fraction of time spent trimming during a job. A single trim can take 250 ms if the C heap
+ * is fragmented.
+ */
 const TRIM_SHARE = 0.01
-/** Less growth is not worth a release. */
+/** Minimum growth in memory use, in bytes, that makes a release worthwhile. */
 const GROWTH_BYTES_MIN = 8 * MIB
 /**
  * Delay after which a release is repeated once. Timers and other threads free some of a job's
@@ -47,32 +55,43 @@ const GROWTH_BYTES_MIN = 8 * MIB
  */
 const REPEAT_AFTER_MS = 15_000
 
-/** From this budget on, V8's own limits keep the garbage small enough. */
+/** Budget, in bytes, at or above which V8's own limits keep garbage low enough. */
 const SMALL_BUDGET_BYTES = 600 * MIB
-/** Garbage is limited once the process has more than this part of a small budget, or its container has less left. */
+/**
+ * Fraction of a small budget that marks memory pressure. Garbage is limited once the process uses
+ * more than this, or its container has less than this left.
+ */
 const PRESSURE_SHARE = 1 / 3
-/** The garbage that may then pile up, as a part of the budget. */
+/**
+ * Maximum amount of garbage that may accumulate under memory pressure, as a fraction of the budget.
+ */
 const GARBAGE_SHARE = 1 / 20
-/** It is further limited to this part of the container's free memory, which the kernel and other processes need too. */
+/**
+ * Additional cap on garbage, as a fraction of the container's free memory, which the kernel and
+ * other processes also need.
+ */
 const FREE_SHARE = 1 / 16
 const GARBAGE_BYTES_MIN = 2 * MIB
 const PRESSURE_STEP_MS = { growing: 50, resting: 1_000 }
 
-/** Another thread frees the bytes of dead buffers after a collection. */
+/**
+ * Time to wait after a garbage collection, while a background thread frees the memory of dead
+ * buffers.
+ */
 const SWEEP_MS = 50
 
 /**
- * Returns the parts that release the memory of this process. There are none without `--expose-gc`, which
- * `bin/dps-node.cjs` sets.
+ * Creates the lifecycle parts that release this process's unused memory. Returns an empty array
+ * unless `--expose-gc` is enabled, which `bin/dps-node.cjs` does.
  *
- * @param dropCaches called when the process is idle after a job, before its garbage is collected
- * @param log the node's log, whose registry then lists the workers
+ * @param dropCaches called when the process becomes idle after a job, before garbage is collected
+ * @param log the node's logger, whose registry will list the workers
  */
 export function processMemoryRelease(
   dropCaches: () => Promise<void>,
   log: PacedWorkerComponents['log'] = {},
 ): Required<Part>[] {
-  // Only a context that was created after the flag was set has the function.
+  // `gc` exists only in contexts that were created after the flag was set.
   const gc = runInNewContext('globalThis.gc') as (() => void) | undefined
   if (gc === undefined) return []
   const usage = () => {
@@ -92,7 +111,10 @@ export function processMemoryRelease(
   return parts
 }
 
-/** Returns a part that trims the C heap during a job, and frees all that it can once the process is idle again. */
+/**
+ * Creates a lifecycle part that trims the C heap during a job, and releases as much memory as
+ * possible once the process is idle again.
+ */
 export function memoryRelease(components: MemoryReleaseComponents): Required<Part> {
   const { usage, collect, dropCaches, trim, clock } = components
   let last = { cpuMs: 0, atMs: clock.monotonicMs() }
@@ -115,7 +137,7 @@ export function memoryRelease(components: MemoryReleaseComponents): Required<Par
     } else if (hasGrown || atMs >= repeatAtMs) {
       repeatAtMs = hasGrown ? atMs + REPEAT_AFTER_MS : Number.POSITIVE_INFINITY
       await dropCaches()
-      // V8 shrinks its young generation only when it has seen two collections with few allocations in between.
+      // V8 shrinks its young generation only after two collections with few allocations in between.
       await collect()
       await collect()
       await trim()
@@ -129,8 +151,9 @@ export function memoryRelease(components: MemoryReleaseComponents): Required<Par
 }
 
 /**
- * Returns a part that limits the garbage while memory is short. It collects whenever the process has grown by a
- * twentieth of the budget, and sooner the fuller the container is.
+ * Creates a lifecycle part that limits garbage under memory pressure. It triggers a collection
+ * whenever the process has grown by a twentieth of the budget, or sooner if the container is nearly
+ * full.
  */
 export function garbageLimit(
   components: MemoryReleaseComponents,

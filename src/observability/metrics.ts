@@ -1,53 +1,65 @@
-/** Counters, gauges and histograms of one node, in the text format of Prometheus. */
+/** The counters, gauges and histograms of a node, exported in the Prometheus text format. */
 
 import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from 'prom-client'
 import { assert, memoryBudget } from '../base/index.js'
 import { anonymousBytes } from './anonymous-memory.js'
 
 export interface MetricInit<Label extends string> {
-  /** `dps_<module>_<what>_<unit>`. Counters end in `_total`. */
+  /** The metric's name, in the form `dps_<module>_<what>_<unit>`. Counter names end in `_total`. */
   name: string
   help: string
   labelNames?: readonly Label[]
 }
 
 export interface CounterInit<Label extends string> extends MetricInit<Label> {
-  /** For totals that are counted elsewhere. Called at each scrape, when the counter is empty. */
+  /**
+   * Fills in totals that are tracked elsewhere. It is called on each scrape, after the counter has
+   * been reset.
+   */
   collect?: (counter: Counter<Label>) => void
 }
 
 export interface GaugeInit<Label extends string> extends MetricInit<Label> {
-  /** Called at each scrape. If it rejects, the whole scrape fails, so catch expected errors. */
+  /**
+   * Updates the gauge on each scrape. If it rejects, the whole scrape fails, so it must catch
+   * expected errors.
+   */
   collect?: (gauge: Gauge<Label>) => void | Promise<void>
 }
 
 export interface HistogramInit<Label extends string> extends MetricInit<Label> {
-  /** Upper bounds. @default 1 ms to 60 s, for seconds */
+  /**
+   * Upper bounds of the histogram's buckets.
+   * @default 1 ms to 60 s, expressed in seconds
+   */
   buckets?: number[]
 }
 
 /**
- * Interval of the timer that measures event loop delay. prom-client's default of 10 ms would cost
- * an idle node more CPU time than all of its work.
+ * Sampling interval for event loop delay, in milliseconds. prom-client's default of 10 ms would
+ * cost an idle node more CPU time than all of its other work.
  */
 const LOOP_PRECISION_MS = 100
 
 const SECONDS_BUCKETS = [0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10, 60]
 
 /**
- * Each node has its own registry. Requesting a name again returns the same metric, so several parts
- * can share one and use labels to separate their values.
+ * The metrics registry of one node. Requesting an existing name returns the same metric, so several
+ * components can share it and use labels to keep their values apart.
  */
 export class Metrics {
   readonly #registry = new Registry()
-  /** Runs before the first scrape. */
+  /** One-time setup that runs before the first scrape. */
   #prepare: (() => void) | undefined
 
-  /** The HTTP `content-type` of {@link text}: the Prometheus text format. */
+  /**
+   * The HTTP `content-type` for the output of {@link text}, which is the Prometheus text format.
+   */
   get contentType(): string {
     return this.#registry.contentType
   }
 
+  /** Returns the counter with the given name, registering it on first use. */
   counter<Label extends string = never>(init: CounterInit<Label>): Counter<Label> {
     const known = this.#registry.getSingleMetric(init.name)
     if (known !== undefined) {
@@ -66,6 +78,7 @@ export class Metrics {
     })
   }
 
+  /** Returns the gauge with the given name, registering it on first use. */
   gauge<Label extends string = never>(init: GaugeInit<Label>): Gauge<Label> {
     const known = this.#registry.getSingleMetric(init.name)
     if (known !== undefined) {
@@ -83,6 +96,7 @@ export class Metrics {
     })
   }
 
+  /** Returns the histogram with the given name, registering it on first use. */
   histogram<Label extends string = never>(init: HistogramInit<Label>): Histogram<Label> {
     const known = this.#registry.getSingleMetric(init.name)
     if (known !== undefined) {
@@ -94,11 +108,12 @@ export class Metrics {
   }
 
   /**
-   * Adds metrics of the process: memory, event loop delay, garbage collection, file descriptors.
-   * Resident memory includes pages of mapped files, which the system can reclaim. Anonymous memory
-   * is what the process itself uses.
+   * Registers process metrics: memory, event loop delay, garbage collection and file descriptors.
+   * Resident memory includes pages of mapped files, which the operating system can reclaim, whereas
+   * anonymous memory is what the process itself uses.
    *
-   * Delays and garbage collections are measured from the first scrape on, because measuring wakes the process.
+   * Event loop delay and garbage collection are measured only after the first scrape, because
+   * measuring them wakes the process.
    */
   collectProcess(): void {
     if (anonymousBytes() !== undefined) {
@@ -117,7 +132,7 @@ export class Metrics {
       const register = this.#registry
       const { user, system } = process.cpuUsage()
       collectDefaultMetrics({ register, eventLoopMonitoringPrecision: LOOP_PRECISION_MS })
-      // prom-client counts only from now on.
+      // prom-client only starts counting now, so add the CPU time used so far.
       const add = (name: string, microseconds: number) =>
         (register.getSingleMetric(name) as Counter).inc(microseconds / 1e6)
       add('process_cpu_user_seconds_total', user)
@@ -126,7 +141,10 @@ export class Metrics {
     }
   }
 
-  /** The current value of a counter. 0 if there is no such counter, or if it has not counted anything. */
+  /**
+   * Returns the current value of the counter with the given name and labels, or 0 if it doesn't
+   * exist or has not been incremented.
+   */
   async valueOf(name: string, labels: Readonly<Record<string, string>>): Promise<number> {
     const metric = this.#registry.getSingleMetric(name)
     if (!(metric instanceof Counter)) return 0
@@ -136,14 +154,16 @@ export class Metrics {
     return values.find((each) => isAsked(each.labels))?.value ?? 0
   }
 
-  /** Returns all metrics in the format of {@link contentType}. */
+  /** Renders all metrics in the format given by {@link contentType}. */
   text(): Promise<string> {
     this.#prepare?.()
     this.#prepare = undefined
     return this.#registry.metrics()
   }
 
-  /** Removes every metric. Counters that are still in use have no effect afterwards. */
+  /**
+   * Unregisters all metrics. Updating a metric that is still referenced has no effect afterwards.
+   */
   clear(): void {
     this.#prepare = undefined
     this.#registry.clear()

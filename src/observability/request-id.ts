@@ -1,33 +1,44 @@
 /**
- * Request ids and trace ids. A request keeps both from the client through every node that works on
- * it. One trace can consist of many requests.
+ * Request IDs and trace IDs. A request keeps both IDs on its way from the client through every node
+ * that handles it. A trace can span many requests.
  */
 import { randomFillSync } from 'node:crypto'
 import type { LogFields } from './log.js'
 
 const REQUEST_ID_BYTES = 8
 const TRACE_ID_BYTES = 16
-// Other programs can send ids, which then appear in log lines and headers. So characters that could
+// IDs can come from other programs and end up in log lines and headers, so characters that could
 // break either are not allowed.
 const REQUEST_ID_PATTERN = /^[A-Za-z0-9._-]{1,64}$/
-/** Version, trace id, id of the caller's step, flags. Later versions may add more. */
+/**
+ * Matches a W3C `traceparent` header: version, trace ID, parent span ID and flags. Future versions
+ * may append more fields.
+ */
 const TRACEPARENT_PATTERN =
   /^(?!ff)([0-9a-f]{2})-(?!0{32})([0-9a-f]{32})-(?!0{16})([0-9a-f]{16})-[0-9a-f]{2}(|-.*)$/
 
-/** Identifies a request in the logs of every node that works on it. */
+/** The IDs that identify a request in the logs of every node that handles it. */
 export interface RequestIds {
-  /** 1 to 64 letters, digits, `.`, `_` and `-`. */
+  /** The request's ID, consisting of 1 to 64 letters, digits, `.`, `_` and `-`. */
   requestId?: string
-  /** The trace that the request belongs to (W3C Trace Context): 32 hex digits. */
+  /** The ID of the trace that the request belongs to (W3C Trace Context), as 32 hex digits. */
   traceId?: string
-  /** The traces of the other requests for which the same work is done, such as small files that share a write. */
+  /**
+   * Trace IDs of other requests that the same work also serves, such as small files batched into
+   * one write.
+   */
   otherTraceIds?: readonly string[]
 }
 
-/** Maximum number of `otherTraceIds`, which is the number of small files that may share a write. */
+/**
+ * Maximum length of `otherTraceIds`. It equals the number of small files that can be batched into
+ * one write.
+ */
 export const OTHER_TRACES_MAX = 256
 
-/** Random bytes for many ids at once, because each call to the kernel is expensive. */
+/**
+ * A buffer of random bytes that supplies many IDs, because each call to the kernel is expensive.
+ */
 const randomBytes = Buffer.alloc(4096)
 let used = randomBytes.length
 
@@ -42,29 +53,32 @@ function randomHex(bytes: number): string {
 }
 
 /**
- * Returns 16 hex digits: unique enough to find a request in a day's logs, and short enough to read
- * aloud.
+ * Returns a random request ID of 16 hex digits. That is unique enough to find a request in a day's
+ * logs, and short enough to read aloud.
  */
 export function newRequestId(): string {
   return randomHex(REQUEST_ID_BYTES)
 }
 
-/** Returns a random trace id of 32 hex digits (W3C Trace Context). */
+/** Returns a random trace ID of 32 hex digits (W3C Trace Context). */
 export function newTraceId(): string {
   return randomHex(TRACE_ID_BYTES)
 }
 
-/** Whether an id from another program can be used unchanged. */
+/** Checks whether a request ID received from another program is safe to use unchanged. */
 export function isRequestId(value: unknown): value is string {
   return typeof value === 'string' && REQUEST_ID_PATTERN.test(value)
 }
 
-/** Returns the trace id of a `traceparent` header; `undefined` when the header is invalid. */
+/** Returns the trace ID from a `traceparent` header, or undefined if the header is invalid. */
 export function traceIdOf(traceparent: unknown): string | undefined {
   return parseTraceparent(traceparent)?.traceId
 }
 
-/** Returns the parent id of a `traceparent` header: the caller's span, 16 hex digits. Undefined if it is invalid. */
+/**
+ * Returns the ID of the caller's span (16 hex digits) from a `traceparent` header, or undefined if
+ * the header is invalid.
+ */
 export function callersSpanOf(traceparent: unknown): string | undefined {
   return parseTraceparent(traceparent)?.spanId
 }
@@ -75,7 +89,7 @@ function parseTraceparent(traceparent: unknown) {
   return version === '00' && rest !== '' ? undefined : { traceId, spanId }
 }
 
-/** Picks the ids from the options of a call, to pass them on. */
+/** Extracts the request and trace IDs from a call's options so that they can be forwarded. */
 export function requestIdsOf({ requestId, traceId, otherTraceIds }: RequestIds): RequestIds {
   const ids: RequestIds = {}
   if (requestId !== undefined) ids.requestId = requestId
@@ -84,7 +98,10 @@ export function requestIdsOf({ requestId, traceId, otherTraceIds }: RequestIds):
   return ids
 }
 
-/** Returns the ids for work that several requests share: those of the first one, and the traces of all. */
+/**
+ * Returns the IDs for work done on behalf of several requests: the first request's IDs, plus the
+ * trace IDs of the others.
+ */
 export function sharedRequestIds(requests: readonly RequestIds[]): RequestIds {
   const ids = requestIdsOf(requests[0] ?? {})
   const others = new Set<string>()
@@ -95,7 +112,7 @@ export function sharedRequestIds(requests: readonly RequestIds[]): RequestIds {
   return others.size === 0 ? ids : { ...ids, otherTraceIds: [...others].slice(0, OTHER_TRACES_MAX) }
 }
 
-/** Returns the ids as the log fields `request_id` and `trace_id`, without those that are empty. */
+/** Converts the IDs to the log fields `request_id` and `trace_id`, omitting empty values. */
 export function idFieldsOf({ requestId, traceId }: RequestIds): LogFields {
   const fields: LogFields = {}
   if (requestId) fields.request_id = requestId

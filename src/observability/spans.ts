@@ -1,11 +1,14 @@
-/** Spans tell how long the parts of a request took, for tools such as Jaeger and Grafana Tempo. */
+/**
+ * Spans record how long each stage of a request took, for tracing tools such as Jaeger and Grafana
+ * Tempo.
+ */
 
-/** A piece of work that has just ended. */
+/** A tracing span for a unit of work that has just finished. */
 export interface EndedSpan {
   name: string
-  /** 32 hex digits. */
+  /** The trace ID, as 32 hex digits. */
   traceId: string
-  /** The span that contains this one: 16 hex digits. */
+  /** The ID of the enclosing span, as 16 hex digits. */
   parentSpanId: string | undefined
   durationMs: number
   requestId: string
@@ -13,6 +16,6 @@ export interface EndedSpan {
 }
 
 export interface SpanRecorder {
-  /** Returns at once and never throws. */
+  /** Records a finished span. It returns immediately and never throws. */
   add(span: EndedSpan): void
 }

@@ -1,19 +1,29 @@
 /**
- * Notices when the requests of users take longer than usual, and slows background work down meanwhile. Without such
- * requests, background work runs at full speed. See docs/decisions/0068-healing-yields-to-users.md.
+ * Detects when user requests are slower than usual, and throttles background work until they
+ * recover. Otherwise background work runs at full speed. See
+ * docs/decisions/0068-healing-yields-to-users.md.
  */
 import { type AbortOptions, type MonotonicClock, raceSignal, type Timers } from '../base/index.js'
 
-/** A request is slow if it takes this many times as long as usual, and longer than people can notice. */
+/**
+ * A request counts as slow if it takes more than this multiple of its usual latency, and also
+ * exceeds `NOTICED_MS`, the delay that users can notice.
+ */
 const SLOW_FACTOR = 1.5
 const NOTICED_MS = 20
-/** The usual duration is an average of about this many requests. */
+/** Approximate number of requests in the moving average that defines the usual latency. */
 const USUAL_REQUESTS = 256
-/** Background work is slowed for this long after a slow request. */
+/** How long background work stays throttled after a slow request, in milliseconds. */
 const SLOWED_MS = 1000
-/** Meanwhile it gets this part of the time, so that it ends even if users never pause. */
+/**
+ * Fraction of the time that throttled background work may use, so that it still finishes under
+ * constant user load.
+ */
 const SHARE = 0.2
-/** A longer time between two steps means that the work had paused by itself. */
+/**
+ * Maximum time attributed to one step of background work. A longer gap between two steps means that
+ * the work was paused for its own reasons.
+ */
 const STEP_MS_MAX = 100
 
 export interface UserDelaysComponents {
@@ -21,7 +31,7 @@ export interface UserDelaysComponents {
   timers: Pick<Timers, 'after'>
 }
 
-/** Throttles background work while the latency of users' requests is higher than usual. */
+/** Throttles background work while the latency of user requests is higher than usual. */
 export class UserDelays {
   readonly #components: UserDelaysComponents
   readonly #usualMs = new Map<string, number>()
@@ -35,33 +45,38 @@ export class UserDelays {
   }
 
   /**
-   * Records the latency of a user's request.
+   * Records the latency of a user request.
    *
-   * @param kind one of a fixed list of names. Requests of one kind usually take a similar time
+   * @param kind the type of request, from a fixed set of names. Requests of the same kind should
+   *   have similar latencies
    */
   observe(kind: string, durationMs: number): void {
     const usualMs = this.#usualMs.get(kind) ?? Math.min(durationMs, NOTICED_MS)
     if (durationMs > Math.max(NOTICED_MS, SLOW_FACTOR * usualMs)) {
       this.#slowHereAtMs = this.#slowAnywhereAtMs = this.#components.clock.monotonicMs()
     }
-    // A single long request, for example a large upload, must not become the new normal.
+    // Clamp the sample, so that a single long request, such as a large upload, doesn't skew the
+    // average.
     const countedMs = Math.min(durationMs, 2 * usualMs + 1)
     this.#usualMs.set(kind, usualMs + (countedMs - usualMs) / USUAL_REQUESTS)
   }
 
-  /** Whether a request to this node was slow a moment ago. */
+  /** Whether a user request on this node was slow within the last second. */
   get isSlowHere(): boolean {
     return this.#components.clock.monotonicMs() - this.#slowHereAtMs < SLOWED_MS
   }
 
-  /** Call this when a node that serves the background work says that its users wait. */
+  /**
+   * Throttles background work as if a local request had been slow. Call it when a peer that serves
+   * the work reports that its own users are being delayed.
+   */
   noteSlowPeer(): void {
     this.#slowAnywhereAtMs = this.#components.clock.monotonicMs()
   }
 
   /**
-   * Background work calls this after each small step. For a second after a slow request, it pauses so that the work
-   * gets a fifth of the time. All callers pause together.
+   * Pauses background work if user requests are slow. Call it after each small step. For one second
+   * after a slow request, it limits the work to a fifth of the time. All callers pause together.
    */
   async rest({ signal }: AbortOptions = {}): Promise<void> {
     this.#resting ??= this.#beginRest()

@@ -1,7 +1,10 @@
 import type { WorkerRegistry, WorkerStatus } from '../base/index.js'
 import type { Metrics } from './metrics.js'
 
-/** Adds the metrics of the background workers. Their label `worker` is the name. */
+/**
+ * Registers the metrics of the background workers. Each metric has a `worker` label with the
+ * worker's name.
+ */
 export function workerMetrics(metrics: Metrics, workers: WorkerRegistry): void {
   const labelNames = ['worker'] as const
   const total = (name: string, help: string, totalOf: (status: WorkerStatus) => number) =>

@@ -1,10 +1,19 @@
-/** The patterns of `.dpsignore`, which have the syntax of gitignore(5). Sync and publish both read them with this. */
+/**
+ * Parses and matches `.dpsignore` patterns, which use gitignore(5) syntax. Shared by sync and
+ * publish.
+ */
 import ignore, { type Ignore } from 'ignore'
 
-/** The library caches every path that it was asked about, so its matcher is replaced after this many. */
+/**
+ * Number of lookups after which the matcher is recreated, because the library caches every path
+ * that it has tested.
+ */
 const REMEMBERED_MAX = 10_000
 
-/** The time to match a pattern grows steeply with its wildcards, and whoever may write to the folder can choose it. */
+/**
+ * Maximum number of `*` wildcards in a pattern. Matching time grows steeply with their number, and
+ * anyone who can write to the folder controls the patterns.
+ */
 const WILDCARDS_MAX = 4
 const DOUBLE_WILDCARDS_MAX = 2
 
@@ -14,32 +23,47 @@ function isAffordable(line: string): boolean {
   return wildcards.length - doubles <= WILDCARDS_MAX && doubles <= DOUBLE_WILDCARDS_MAX
 }
 
-/** Whether a text can be a gitignore(5) pattern here: one line, not blank, no comment, not too many wildcards. */
+/**
+ * Checks whether `text` is an acceptable gitignore(5) pattern: a single line that is not blank, is
+ * not a comment, and doesn't have too many wildcards.
+ */
 export function isPattern(text: string): boolean {
   return text.trim() !== '' && !/^#|\n/.test(text) && isAffordable(text)
 }
 
-/** Returns the numbers, starting at 1, of the lines that {@link IgnorePatterns} drops because they have too many wildcards. */
+/**
+ * Returns the 1-based numbers of the lines that {@link IgnorePatterns} discards because they have
+ * too many wildcards.
+ */
 export function tooComplexLines(text: string): number[] {
   return text.split('\n').flatMap((line, at) => (isAffordable(line) ? [] : at + 1))
 }
 
-/** A list of patterns as in gitignore(5). Matching is case-sensitive, so that it gives the same result on every system. */
+/**
+ * A list of gitignore(5) patterns. Matching is always case-sensitive, so that the result is the
+ * same on every platform.
+ */
 export class IgnorePatterns {
-  /** The lines that are patterns. */
+  /**
+   * The accepted patterns, excluding blank lines, comments and patterns with too many wildcards.
+   */
   readonly lines: readonly string[]
   #matcher: Ignore | undefined
   #asked = 0
 
-  /** @param source the text of a file, or its lines */
+  /**
+   * Parses a list of patterns.
+   * @param source the text of an ignore file, or its lines
+   */
   constructor(source: string | readonly string[]) {
     this.lines = (typeof source === 'string' ? source.split(/\r?\n/) : source).filter(isPattern)
   }
 
   /**
-   * Returns the line that ignores the path or a folder above it.
+   * Returns the pattern that causes `path` or one of its ancestor folders to be ignored, or
+   * undefined if the path is not ignored.
    *
-   * @param path relative to the folder of the patterns, with `/` between its names
+   * @param path a `/`-separated path, relative to the folder that the patterns apply to
    */
   match(path: string, isFolder: boolean): string | undefined {
     if (this.lines.length === 0) return undefined

@@ -1,8 +1,10 @@
 /**
- * Parses untrusted input that several modules receive: XML, IP addresses and ignore patterns.
+ * Parses the kinds of untrusted input that several modules receive: XML, IP addresses and ignore
+ * patterns.
  *
- * Goals: one parser for each format: a maintained library, with our limits around it.
- * Non-goals: formats that only one module reads, and the messages of `protos/`.
+ * Goals: one parser per format, each a maintained library wrapped in our own limits.
+ *
+ * Non-goals: formats that only one module reads, and the messages in `protos/`.
  */
 export * from './ignore-patterns.js'
 export { isLoopback, networkOf, parseIp } from './ip.js'

@@ -1,24 +1,32 @@
-/** IP addresses: `node:net` says which texts are addresses, and `ipaddr.js` reads them. */
+/**
+ * Parses IP addresses. `node:net` decides whether a string is a valid address, and `ipaddr.js`
+ * parses it.
+ */
 import { isIP } from 'node:net'
 import ipaddr from 'ipaddr.js'
 
 /**
- * Parses an address and drops its zone (`%eth0`). An IPv4-mapped IPv6 address (RFC 4291, 2.5.5.2), as dual-stack
- * sockets report it, becomes IPv4. Returns undefined for names and other text.
+ * Parses an IP address, dropping any zone (`%eth0`). An IPv4-mapped IPv6 address (RFC 4291,
+ * 2.5.5.2), as reported by dual-stack sockets, is converted to IPv4. Returns undefined for host
+ * names and any other text.
  */
 export function parseIp(text: string): ipaddr.IPv4 | ipaddr.IPv6 | undefined {
   const [address = ''] = text.split('%')
   return isIP(address) === 0 ? undefined : ipaddr.process(address)
 }
 
-/** Whether this is a loopback address: in 127.0.0.0/8, or `::1`. False for all names, even `localhost`. */
+/**
+ * Checks whether `address` is a loopback address, that is, in 127.0.0.0/8 or `::1`. Returns false
+ * for all host names, even `localhost`.
+ */
 export function isLoopback(address: string): boolean {
   return parseIp(address)?.range() === 'loopback'
 }
 
 /**
- * The key under which limits count a client: its IPv4 address, or the first 64 bits of IPv6, like `2001:db8:0:1`. One
- * customer of a provider usually has all of these. Other text is returned as it is.
+ * Returns the key that identifies a client for rate limiting: its IPv4 address, or the /64 prefix
+ * of its IPv6 address, such as `2001:db8:0:1`. A single ISP customer usually controls a whole /64.
+ * Any other text is returned unchanged.
  */
 export function networkOf(address: string): string {
   const ip = address.includes(':') ? parseIp(address) : undefined

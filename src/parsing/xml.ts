@@ -1,33 +1,45 @@
-/** The one reader of XML: for S3, WebDAV and home routers. Its parser, `sax`, is loaded with the first document. */
+/**
+ * The XML parser used for S3, WebDAV and home routers. It wraps `sax`, which is loaded when the
+ * first document is parsed.
+ */
 import { setImmediate } from 'node:timers/promises'
 import { DpsError, SerialQueue } from '../base/index.js'
 
-/** An element of a document. Its name and those of its attributes still have their prefixes. */
+/** An XML element. Element and attribute names keep their namespace prefixes. */
 export interface XmlTag {
   readonly name: string
   readonly attributes: Readonly<Record<string, string>>
-  /** Elements and text, in their order. White space is kept. */
+  /** Child elements and text, in document order. Whitespace is preserved. */
   readonly children: (XmlTag | string)[]
 }
 
 const DEPTH_MAX = 32
-/** Elements and attributes together. Enough for the 10,000 parts of an upload, each with several checksums. */
+/**
+ * Maximum combined number of elements and attributes in a document. It is enough for a multipart
+ * upload with 10,000 parts, each with several checksums.
+ */
 const NAMES_MAX = 100_000
-/** Other work runs between two pieces. One takes a few milliseconds. */
+/**
+ * Number of characters to parse before yielding to the event loop. Parsing this many takes a few
+ * milliseconds.
+ */
 const PIECE_CHARACTERS = 32 * 1024
-/** Documents of several pieces wait for each other, so that only one of them is half built. */
+/**
+ * Serializes the parsing of long documents, so that only one partially built tree is in memory at a
+ * time.
+ */
 const longDocuments = new SerialQueue()
 
 /**
- * Parses an XML 1.0 document, and returns its root element. Document types are refused, so no document can define
- * entities. The caller limits the length.
+ * Parses an XML 1.0 document and returns its root element. Document type declarations are rejected,
+ * so a document can't define entities. The caller must limit the length of `text`.
  *
- * @param isLenient also read documents that aren't well-formed, as far as that is possible
- * @throws INVALID_ARGUMENT if it is malformed, has a document type, is nested 32 elements deep, or has more than
- * 100,000 elements and attributes
+ * @param isLenient whether to parse documents that aren't well-formed, on a best-effort basis
+ * @throws INVALID_ARGUMENT if the document is malformed, has a document type declaration, is nested
+ *   32 elements deep, or has more than 100,000 elements and attributes
  */
 export function parseXmlTree(text: string, { isLenient = false } = {}): Promise<XmlTag> {
-  // XML 1.0, 2.11.
+  // Normalize line endings, as required by XML 1.0, section 2.11.
   const parse = () => treeOf(text.replace(/\r\n?/g, '\n'), isLenient)
   return text.length > PIECE_CHARACTERS ? longDocuments.run(parse) : parse()
 }
@@ -72,8 +84,9 @@ async function treeOf(text: string, isLenient: boolean): Promise<XmlTag> {
 }
 
 /**
- * What references stand for, besides the numbers that XML 1.0 allows. Keys of S3 may contain control characters, and
- * programs write them as numbers too.
+ * The entity table: the predefined entities, plus numeric references to control characters. XML 1.0
+ * forbids most of those references, but S3 keys may contain control characters, and clients encode
+ * them this way.
  */
 const REFERENCES: Record<string, string> = Object.create(null)
 Object.assign(REFERENCES, { amp: '&', lt: '<', gt: '>', quot: '"', apos: "'" })

@@ -1,9 +1,13 @@
 /**
- * Chooses the disks that hold an extent. Pure: the same disks, scheme and key give the same answer.
+ * Chooses the disks that hold an extent. All functions are pure: the same disks, scheme and key
+ * always give the same result.
  *
- * Goals: shards on different disks, nodes and zones as far as the cluster allows; larger and emptier disks get more;
- * each node shares its extents with many others, so that after a failure all of them help.
- * Non-goals: knowing which nodes are online (callers leave out the others), and moving extents that exist.
+ * Goals: shards are on different disks, nodes and zones as far as the cluster allows. Larger and
+ * emptier disks get more shards. Each node shares its extents with many others, so that all of them
+ * can help with recovery after a failure.
+ *
+ * Non-goals: knowing which nodes are online (callers omit the offline ones), and moving existing
+ * extents.
  *
  * @example
  * const layout = layoutOf(disks, { shards: 3, needed: 1 }) // once, while the disks stay the same

@@ -1,26 +1,35 @@
-/** Calculates the average number of shards of an extent that each disk gets. */
+/** Computes each disk's share: the average number of shards per extent that it receives. */
 import { type Disk, grouped, type Limits, limitsOf, type Scheme, sum } from './limits.js'
 
-/** A disk, or parts that stay next to each other: the nodes of a zone, or the disks of a node. */
+/**
+ * A single disk, or a group whose members must stay adjacent during sampling: the nodes of a zone
+ * or the disks of a node.
+ */
 export type Section = { readonly disk: Disk; readonly share: number } | readonly Section[]
 
-/** The average number of an extent's shards that each disk gets, grouped by zone and node. */
+/** The average number of shards per extent that each disk receives, grouped by zone and node. */
 export interface Layout {
   readonly scheme: Scheme
-  /** The shards of a new extent. May be less than the scheme says: there are never two copies on one node. */
+  /**
+   * Number of shards that a new extent gets. It may be lower than in the scheme, because a node
+   * never gets two full copies.
+   */
   readonly shards: number
   readonly limits: Limits
   readonly parts: readonly Section[]
 }
 
-/** The cluster, a zone, a node or a disk, with the most shards of one extent that it may get. */
+/**
+ * The cluster, a zone, a node or a disk, with the maximum number of shards of one extent that it
+ * may receive.
+ */
 type Tree = { limit: number; disk: Disk } | { limit: number; parts: readonly Tree[] }
 
 /**
- * Calculates the shares of the disks, which `place` uses for each extent. Calculate them again when the free
- * space has changed much.
+ * Computes the disk shares that `place` uses for each extent. Recompute them when the free space
+ * has changed significantly.
  *
- * @param disks the disks that may get new shards. Full disks are left out here
+ * @param disks the disks that may receive new shards. Full disks are filtered out.
  * @returns undefined if no disk has free space
  */
 export function layoutOf(disks: readonly Disk[], scheme: Scheme): Layout | undefined {
@@ -40,22 +49,28 @@ export function layoutOf(disks: readonly Disk[], scheme: Scheme): Layout | undef
 }
 
 /**
- * Capacity alone would fill small disks too early. Free space alone would send nearly everything to a new disk, and
- * the others would share few extents with each other.
+ * Returns the weight of a disk: the geometric mean of its free space and capacity. Capacity alone
+ * would fill small disks too early. Free space alone would send nearly everything to a new disk, so
+ * the other disks would share few extents with each other.
  */
 function weightOf({ freeBytes, capacityBytes }: Disk): number {
   return Math.sqrt(freeBytes * Math.max(freeBytes, capacityBytes))
 }
 
 /**
- * Steps of the bisection below. Each one halves the range of the exponent, so this is enough for any weights.
+ * Number of bisection steps in `share`. Each step halves the range of the exponent, so this is
+ * enough for any weights.
  */
 const BISECTIONS = 80
 
-/** Divides `shards` among the disks of a tree by weight, but gives no part more than its limit. */
+/**
+ * Distributes `shards` among the disks of a tree in proportion to their weights, without exceeding
+ * any subtree's limit.
+ */
 function share(tree: Tree, shards: number): Section {
   if ('disk' in tree) return { disk: tree.disk, share: shards }
-  // Each disk gets its weight divided by the same number, unless it, its node or its zone reaches a limit.
+  // Each disk gets its weight divided by a common divisor, unless the disk, its node or its zone
+  // reaches a limit.
   let low = 1e-9
   let high = 1e18
   for (let i = 0; i < BISECTIONS; i++) {

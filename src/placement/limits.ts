@@ -1,25 +1,28 @@
-/** Limits the number of shards of one extent on the same disk, on the same node, and in the same zone. */
+/**
+ * Computes how many shards of one extent may be on the same disk, on the same node, and in the same
+ * zone.
+ */
 
 export interface Disk {
   id: string
-  /** Peer id of the node that has the disk. */
+  /** Peer id of the node that the disk belongs to. */
   node: string
-  /** Nodes without a zone are in the zone ''. */
+  /** Zone of the disk's node, or an empty string if it has none. */
   zone: string
   freeBytes: number
   capacityBytes: number
 }
 
 /**
- * The number of shards of an extent, and how many of them are needed to read it. Whole copies are shards with
- * `needed` 1.
+ * A redundancy scheme: how many shards an extent has, and how many of them are needed to read it.
+ * Full copies are shards with a `needed` of 1.
  */
 export interface Scheme {
-  /** The number of copies, or of data and parity shards together. */
+  /** Number of copies, or total number of data and parity shards. */
   shards: number
-  /** The number of shards from which the extent can be read. */
+  /** Number of shards needed to read the extent. */
   needed: number
-  /** Spreads the shards evenly over this many zones. */
+  /** Number of zones over which the shards are spread evenly. */
   zones?: number
 }
 
@@ -30,12 +33,14 @@ export interface Limits {
 }
 
 /**
- * The strictest limits with which these disks can take all shards of an extent.
+ * Returns the strictest limits under which the given disks can hold all shards of an extent.
  *
- * A zone may get as many shards as the extent can lose. Spreading them evenly over unequal zones would leave much of
- * the space unused. If there are too few zones, disks or nodes, a limit is raised, that of the zones first.
+ * A zone may get as many shards as the extent can afford to lose, because spreading them evenly
+ * over unequal zones would leave much of the space unused. If there are too few zones, disks or
+ * nodes, the limits are relaxed, starting with the zone limit.
  *
- * @param shards the number that these disks will get. It may be less than the scheme says.
+ * @param shards the number of shards that these disks will receive, which may be lower than in the
+ *   scheme
  */
 export function limitsOf(disks: readonly Disk[], scheme: Scheme, shards: number): Limits {
   const zones = grouped(disks, 'zone').map((zone) => grouped(zone, 'node').map((of) => of.length))
@@ -63,6 +68,7 @@ export function limitsOf(disks: readonly Disk[], scheme: Scheme, shards: number)
   return { perDisk: shards, perNode: shards, perZone: scheme.shards }
 }
 
+/** Groups disks by zone or by node, preserving their order. */
 export function grouped(disks: readonly Disk[], by: 'zone' | 'node'): Disk[][] {
   const groups = new Map<string, Disk[]>()
   for (const disk of disks) {
@@ -73,6 +79,7 @@ export function grouped(disks: readonly Disk[], by: 'zone' | 'node'): Disk[][] {
   return [...groups.values()]
 }
 
+/** Returns the sum of `value` over all items. */
 export function sum<T>(items: readonly T[], value: (item: T) => number): number {
   return items.reduce((total, item) => total + value(item), 0)
 }

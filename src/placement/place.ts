@@ -1,8 +1,11 @@
 /**
- * Chooses disks by systematic sampling with unequal probabilities (Madow, "On the Theory of Systematic Sampling, II",
- * 1949). All disks lie on a line in random order, each as long as its share. A ruler with marks at equal distances
- * is put down at a random place, and the disks under its marks get the shards. So each disk gets its share on
- * average, and no limit can be exceeded, because no part is longer than its limit times the distance.
+ * Chooses disks by systematic sampling with unequal probabilities (Madow, "On the Theory of
+ * Systematic Sampling, II", 1949).
+ *
+ * The disks are laid out on a line in random order, each as an interval whose length is its share.
+ * Equally spaced sample points are placed on the line at a random offset, and the disks that they
+ * hit receive the shards. Each disk therefore gets its share on average. No limit can be exceeded,
+ * because no disk, node or zone is longer than its limit times the spacing.
  */
 import type { Layout, Section } from './layout.js'
 import type { Disk, Limits } from './limits.js'
@@ -14,10 +17,11 @@ interface Length {
 }
 
 /**
- * Chooses the disks for a new extent, one for each shard. Call it only once for an extent: after a change of the
- * cluster it would choose others, and moving everything there would be useless.
+ * Chooses the disks for a new extent, one per shard. Call it only once per extent: after the
+ * cluster has changed it would choose different disks, and moving the data there would be
+ * pointless.
  *
- * @param key the seed of the random choice: an integer, for example the number of the extent
+ * @param key an integer that seeds the random choice, for example the extent's number
  */
 export function place({ shards, parts }: Layout, key: number): Disk[] {
   const random = randomOf(key)
@@ -30,12 +34,16 @@ export function place({ shards, parts }: Layout, key: number): Disk[] {
     end += share
     for (; mark < end && chosen.length < shards; mark += distance) chosen.push(disk)
   }
-  // Because of rounding, the last mark can be just behind the end of the line. Then the last disk gets it.
+  // Rounding can put the last sample point just past the end of the line, in which case the last
+  // disk gets the shard.
   if (chosen.length < shards) chosen.push(line.findLast(({ share }) => share > 0)!.disk)
   return chosen
 }
 
-/** The disks of a part stay next to each other. Otherwise a ruler could hit a node too often. */
+/**
+ * Shuffles the disks, keeping those of each node and zone adjacent. Otherwise the sample points
+ * could hit a node too often.
+ */
 function inRandomOrder(parts: readonly Section[], random: () => number): Length[] {
   const order = [...parts]
   for (let last = order.length - 1; last > 0; last--) {
@@ -50,10 +58,11 @@ function inRandomOrder(parts: readonly Section[], random: () => number): Length[
 type Place = Pick<Disk, 'id' | 'node' | 'zone'>
 
 /**
- * Chooses disks for further shards of an extent that exists, for example after the loss of a node.
+ * Chooses disks for additional shards of an existing extent, for example after a node has been
+ * lost.
  *
- * @param held where its other shards are, whether these disks are part of the layout or not
- * @returns as many disks as the extent lacks; fewer if no other node may take one
+ * @param held the locations of the existing shards, whether or not those disks are in the layout
+ * @returns one disk per missing shard, or fewer if no other node may take one
  */
 export function placeMore(layout: Layout, held: readonly Place[], key: number): Disk[] {
   const { scheme, limits } = layout
@@ -64,8 +73,8 @@ export function placeMore(layout: Layout, held: readonly Place[], key: number): 
   const disks = inRandomOrder(layout.parts, random)
   while (all.length < scheme.shards) {
     const free = disks.filter(({ disk }) => allows(limits, all, disk))
-    // If the limit for zones leaves no disk, it is ignored. The existing shards may be in fewer zones than
-    // `place` would have chosen.
+    // If the zone limit rules out every disk, it is ignored, because the existing shards may be in
+    // fewer zones than `place` would have chosen.
     const anyZone = { ...limits, perZone: scheme.shards }
     const open = free.length > 0 ? free : disks.filter(({ disk }) => allows(anyZone, all, disk))
     const next = byShare(open, random())
@@ -81,7 +90,7 @@ function allows({ perDisk, perNode, perZone }: Limits, held: readonly Place[], t
   return count('id') < perDisk && count('node') < perNode && count('zone') < perZone
 }
 
-/** Chooses a disk with a probability that follows its share. */
+/** Chooses a disk with a probability proportional to its share. */
 function byShare(disks: readonly Length[], random: number): Disk | undefined {
   let left = random * disks.reduce((total, { share }) => total + share, 0)
   for (const { disk, share } of disks) {

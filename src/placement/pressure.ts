@@ -1,23 +1,29 @@
-/** Decides when the contents of a node move to the overflow vault, and how many of them. Pure. */
+/** Pure functions that decide when, and how much, data moves from a node to the overflow vault. */
 
 import { sum } from './limits.js'
 
 const MIB = 2 ** 20
 const GIB = 2 ** 30
 
-/** Limits for the bytes that are placed on a node. */
+/** Watermarks for the number of bytes placed on a node. */
 export interface RoomMarks {
-  /** Above this, contents begin to move. It leaves half of a tiny room, and a tenth of a large one. */
+  /**
+   * High watermark, above which data starts moving. It leaves half of a tiny node free, and a tenth
+   * of a large one.
+   */
   highBytes: number
-  /** They move until this is left. */
+  /** Low watermark, at which data stops moving. */
   lowBytes: number
-  /** So much moves together. Several such steps are on their way at a time. */
+  /** Number of bytes moved in one step. Several steps can be in flight at once. */
   stepBytes: number
-  /** With less free space, writers probably wait. */
+  /** Free space below which writers are probably waiting. */
   freeBytesMin: number
 }
 
-/** @param roomBytes the space that a node has for chunks, used or free, without the reserve */
+/**
+ * Returns the watermarks for a node of the given size.
+ * @param roomBytes the node's total space for chunks, used or free, excluding the reserve
+ */
 export function marksOf(roomBytes: number): RoomMarks {
   const spareBytes = Math.max(roomBytes / 10, Math.min(roomBytes / 2, GIB))
   const highBytes = roomBytes - spareBytes
@@ -29,14 +35,20 @@ export function marksOf(roomBytes: number): RoomMarks {
   }
 }
 
-/** What a node has last reported. Both numbers together are its room. */
+/**
+ * A node's most recently reported disk usage. The used and free bytes add up to its total space for
+ * chunks.
+ */
 export interface NodeSpace {
   peerId: string
   usedBytes: number
   freeBytes: number
 }
 
-/** Extents with the same holders. `needed` is the number of slices that have all bytes, or 0 for whole copies. */
+/**
+ * A group of extents with the same holders. `needed` is the number of slices required to read them,
+ * or 0 for full copies.
+ */
 export interface PlacedBytes {
   holders: readonly { peerId: string; state: string }[]
   needed: number
@@ -44,20 +56,27 @@ export interface PlacedBytes {
 }
 
 export interface NodePressure {
-  /** The bytes that must leave the node until it is at its low mark. More than 0. */
+  /**
+   * Number of bytes that must leave the node for it to reach its low watermark. Always greater than
+   * 0.
+   */
   excessBytes: number
   stepBytes: number
-  /** Whether contents must begin to move. Otherwise they only go on moving. */
+  /**
+   * Whether data must start moving. If false, moves that are already under way continue, but none
+   * are started.
+   */
   isHigh: boolean
-  /** Whether the node has next to no free space. Then every byte helps. */
+  /** Whether the node has almost no free space, in which case every byte moved helps. */
   isFull: boolean
 }
 
 /**
- * The nodes that have too many bytes, by peer id. Garbage and cache don't count, because a node frees them itself. A
- * node is left out while other nodes can take its excess, unless it is full.
+ * Returns the nodes that store too much, keyed by peer id. Garbage and cache are not counted,
+ * because a node frees them itself. A node is omitted while other nodes can take its excess, unless
+ * it is full.
  *
- * @param nodes those that can take files now
+ * @param nodes the nodes that can currently accept files
  */
 export function pressureOf(
   nodes: readonly NodeSpace[],
@@ -90,7 +109,8 @@ export function pressureOf(
   for (const load of loads.values()) {
     const { peerId, placedBytes, highBytes, lowBytes, stepBytes } = load
     const isFull = load.freeBytes <= load.freeBytesMin
-    // Local pins, running writes and the index of tiny chunks take room too, although no extent has them.
+    // Local pins, running writes and the index of tiny chunks also take up space, although they are
+    // not in any extent.
     const excessBytes = isFull
       ? Math.min(placedBytes, Math.max(placedBytes - lowBytes, 4 * stepBytes))
       : placedBytes - lowBytes
@@ -101,7 +121,10 @@ export function pressureOf(
   return pressure
 }
 
-/** The bytes of each holder. Those that leave don't count, because they free their bytes anyway. */
+/**
+ * Returns the number of bytes that each holder stores for a group. Leaving holders are omitted,
+ * because they will free their bytes anyway.
+ */
 export function sharesOf({ holders, needed, sizeBytes }: PlacedBytes): [string, number][] {
   return holders
     .filter(({ state }) => state !== 'leaving')

@@ -1,7 +1,8 @@
 /**
- * Random numbers from 0 to 1 that depend only on the key (splitmix32). Neighbouring keys give unrelated numbers.
+ * Returns a deterministic generator of random numbers from 0 to 1 (splitmix32). Adjacent keys
+ * produce unrelated sequences.
  *
- * @param key an integer from 0 to 2^53
+ * @param key the seed, an integer from 0 to 2^53
  */
 export function randomOf(key: number): () => number {
   let state = (key ^ Math.imul(Math.floor(key / 2 ** 32), 0x85ebca6b)) | 0

@@ -1,13 +1,14 @@
-/** Calculates how many bytes of files fit on disks. Pure. */
+/** Pure function that computes how many bytes of files fit on a set of disks. */
 import { type Disk, grouped, limitsOf, type Scheme, sum } from './limits.js'
 
 const BISECTIONS = 60
 
 /**
- * Returns the size of the files that fit on these disks if all of them are stored in the same way. A disk that is full
- * is left out, and the others take the rest, as long as there are enough of them.
+ * Returns the total size of the files that fit on the given disks if all are stored with the same
+ * scheme. Once a disk is full, the others take the rest, as long as enough of them remain.
  *
- * @returns 0 if there are too few nodes for an erasure code. Of whole copies there can be fewer
+ * @returns 0 if there are too few nodes for an erasure code. With full copies, the number of copies
+ *   is reduced instead.
  */
 export function usableBytes(disks: readonly Disk[], scheme: Scheme): number {
   const { needed } = scheme
@@ -15,7 +16,10 @@ export function usableBytes(disks: readonly Disk[], scheme: Scheme): number {
   const shards = needed === 1 ? Math.min(scheme.shards, nodes) : scheme.shards
   if (nodes === 0 || nodes < shards) return 0
   const { perDisk, perNode, perZone } = limitsOf(disks, scheme, shards)
-  /** The space for shards if the largest disks had this size, because a disk gets few shards of each file. */
+  /**
+   * Returns the space available for shards if one shard of all files together takes `shardBytes`.
+   * Large disks are capped, because a disk gets only a few shards of each file.
+   */
   const spaceWith = (shardBytes: number) =>
     sum(grouped(disks, 'zone'), (zone) => {
       const nodes = sum(grouped(zone, 'node'), (node) => {
@@ -24,7 +28,7 @@ export function usableBytes(disks: readonly Disk[], scheme: Scheme): number {
       })
       return Math.min(nodes, perZone * shardBytes)
     })
-  // Looks for the largest size of one shard of all files together.
+  // Binary search for the largest possible total size of one shard of every file.
   let low = 0
   let high = sum(disks, ({ freeBytes }) => freeBytes) / shards
   for (let i = 0; i < BISECTIONS; i++) {

@@ -1,18 +1,19 @@
 /**
- * Applies committed entries. The metadata module implements it; the runner does not know what the
- * commands mean.
+ * The interface of the replicated state machine, which applies committed entries. The metadata
+ * module implements it; the runner doesn't know what the commands mean.
  */
 import type { AbortOptions } from '../base/index.js'
 import type { Entry, SnapshotMeta } from './core/types.js'
 
 export interface StateMachine {
   /**
-   * Opens the data of this generation (0 at first) and deletes the generations that it has replaced.
-   * The data of an install that was never adopted may stay for the next one.
+   * Opens the data of the given generation (initially 0), and deletes the generations that it
+   * replaced. Data from an install that was never adopted may be kept for the next install.
    */
   open(generation: number, options?: AbortOptions): Promise<void>
   /**
-   * Index of the last applied entry, as reads see it. Decreases only when another state is adopted.
+   * Index of the last applied entry that is visible to reads. It only decreases when another state
+   * is adopted.
    */
   readonly appliedIndex: number
   /**
@@ -21,31 +22,35 @@ export interface StateMachine {
    */
   readonly durableIndex: number
   /**
-   * Calls the listener whenever `durableIndex` grew, and when a failure means that it never will
-   * again.
+   * Registers a listener that is called whenever `durableIndex` increases, and when a failure means
+   * that it never will again.
    */
   onDurable(listener: () => void): void
   /**
-   * Applies entries in order and without gaps. All kinds of entries are passed, because each one
-   * moves the index. Resolves when reads see the entries, which may be before they are durable;
-   * waits while too many entries are not durable yet.
+   * Applies entries in order and without gaps. Entries of all kinds are passed, because each one
+   * advances the index. Resolves once the entries are visible to reads, which may be before they
+   * are durable. Waits while too many entries are not yet durable.
    *
-   * @returns the result of each entry's command; `undefined` for an entry that is not a command
+   * @returns the result of each entry's command, or `undefined` for an entry that is not a command
    * @throws UNIMPLEMENTED for a command that this version doesn't know. After any rejection the
-   * replica stops for good, because skipping an entry would make it diverge from the others.
+   *   replica stops permanently, because skipping an entry would make it diverge from the others.
    */
   apply(entries: readonly Entry[]): Promise<(Uint8Array | undefined)[]>
-  /** A consistent, durable copy of the state; writes continue meanwhile. The caller closes it. */
+  /**
+   * Takes a consistent, durable snapshot of the state without blocking writes. The caller must
+   * close it.
+   */
   snapshot(options?: AbortOptions): Promise<StateSnapshot>
   /**
-   * Starts to receive another node's state, in a new generation beside the current one. Only one
-   * install exists at a time: an unfinished install of the same snapshot is continued, any other
-   * one ends. The new install may begin with the data of that one and of the current state, see `summary`.
+   * Starts receiving another node's state into a new generation, alongside the current one. Only
+   * one install exists at a time: an unfinished install of the same snapshot is resumed, and any
+   * other is discarded. The new install may reuse data from that install and from the current
+   * state; see `summary`.
    */
   install(meta: SnapshotMeta, options?: AbortOptions): Promise<StateInstall>
   /**
-   * Replaces the current state. Call it only after the log store has recorded the install's
-   * generation.
+   * Replaces the current state with a finished install. Call this only after the log store has
+   * recorded the install's generation.
    */
   adopt(install: StateInstall): Promise<void>
   close(): Promise<void>
@@ -54,10 +59,11 @@ export interface StateMachine {
 export interface StateSnapshot {
   readonly meta: SnapshotMeta
   /**
-   * The state in pieces of at most 1 MiB, with checksums. Each call cuts the state into the same
-   * pieces for the same summary, so an interrupted transfer can continue at piece `from`.
+   * Streams the state as checksummed pieces of at most 1 MiB. The same summary always produces the
+   * same pieces, so an interrupted transfer can resume at piece `from`.
    *
-   * @param summary that of the receiver's install. The pieces leave out what it has
+   * @param summary the summary of the receiver's install. Data that the receiver already has is
+   *   omitted
    */
   chunks(from?: number, summary?: Uint8Array): AsyncIterable<Uint8Array>
   close(): Promise<void>
@@ -66,13 +72,20 @@ export interface StateSnapshot {
 export interface StateInstall {
   readonly meta: SnapshotMeta
   readonly generation: number
-  /** Number of pieces stored so far; the next `write` stores the piece with this number. */
+  /**
+   * Number of pieces stored so far, which is also the number of the piece that the next `write`
+   * stores.
+   */
   readonly received: number
-  /** Tells the sender what the install had before its first piece. Only state machines read it. */
+  /**
+   * Describes to the sender what data the install had before its first piece. It is opaque to
+   * everything but the state machine.
+   */
   readonly summary?: Uint8Array
   write(chunk: Uint8Array): Promise<void>
   /**
-   * Resolves when the state is durable. @throws DATA_LOSS when pieces are missing or inconsistent
+   * Completes the install, and resolves once the received state is durable.
+   * @throws DATA_LOSS if pieces are missing or inconsistent
    */
   finish(): Promise<void>
   /** Discards the install. Does nothing if it was already adopted or aborted. */

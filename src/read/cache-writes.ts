@@ -1,4 +1,7 @@
-/** Stores what a read has fetched, as far as there is room. A read must not fail because its cache can't grow. */
+/**
+ * Caches the data that a read has fetched, as long as there is free space. A read must not fail
+ * just because its cache can't grow.
+ */
 import { DiskFullError } from '../base/index.js'
 import type { Notice } from '../ingest/index.js'
 import type { ChunkStore } from '../store/index.js'
@@ -13,12 +16,12 @@ export const NOT_CACHED: Notice = {
   path: '',
 }
 
-/** Throws every error except that of a full disk. */
+/** Ignores a disk-full error, and rethrows any other error. */
 export function unlessFull(error: unknown): void {
   if (!(error instanceof DiskFullError)) throw error
 }
 
-/** Returns a session that calls `note` before it fetches a block. */
+/** Wraps a session so that it calls `note` before each block that it fetches. */
 export function notingFetches(session: ContentSession, note: () => void): ContentSession {
   return {
     fetch: (ref, into, options) => {
@@ -30,7 +33,7 @@ export function notingFetches(session: ContentSession, note: () => void): Conten
   }
 }
 
-/** A chunk store that skips writes once its disk was full. */
+/** A chunk store wrapper that skips all further writes once the disk has been found to be full. */
 export class CacheWrites implements Store {
   isFull = false
   readonly #store: Store

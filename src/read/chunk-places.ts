@@ -14,17 +14,19 @@ import {
 import type { ChunkStore } from '../store/index.js'
 import type { FilesNetwork } from './network.js'
 
-/** Chunks for which the members are asked at once. */
+/** Number of chunks per availability query to the members. */
 const PAGE_CHUNKS = 512
 
 export interface ChunkPlace {
-  /** The first chunk of a file is number 0. */
+  /** Zero-based position of the chunk in the file. */
   index: number
   cid: string
   /** Offset of the chunk's first byte in the file. */
   offset: number
   sizeBytes: number
-  /** Peer ids of this node and of connected members, if they have the chunk now. */
+  /**
+   * Peer ids of the nodes that currently have the chunk, among this node and the connected members.
+   */
   holders: string[]
 }
 
@@ -35,9 +37,9 @@ export interface ChunkPlacesComponents {
 }
 
 /**
- * Lists the chunks of a file with the nodes that have them, in pages of up to 512.
+ * Yields the chunks of a file with the nodes that have them, in pages of up to 512.
  *
- * @throws INVALID_ARGUMENT for a folder
+ * @throws INVALID_ARGUMENT if `file` is a folder
  */
 export async function* chunkPlaces(
   { store, network, peerId }: ChunkPlacesComponents,

@@ -1,4 +1,4 @@
-/** Gives `composeFile` access to the chunks on this disk, and stores new ones. */
+/** Gives `composeFile` access to the locally stored chunks, and stores the new ones. */
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, DpsError } from '../base/index.js'
 import {
@@ -14,9 +14,12 @@ import {
 import type { ChunkStore, Lease, NewChunk } from '../store/index.js'
 import { getIfIntact } from './fetch-run.js'
 
-/** New chunks are written together when they have this size, because each write has a fixed cost. */
+/**
+ * Size, in bytes, at which buffered new chunks are written. They are batched because each write has
+ * a fixed cost.
+ */
 const WRITE_BYTES = 2 * 1024 * 1024
-/** Writes that run at the same time. Meanwhile, the next chunks are hashed. */
+/** Maximum number of concurrent writes. The next chunks are hashed while they run. */
 const WRITES_MAX = 3
 
 export interface ComposeStoreComponents {
@@ -30,8 +33,8 @@ interface ComposeStoreOptions extends AbortOptions {
 }
 
 /**
- * Stores all manifests of a file on this disk, and none of its chunks. A file that shares some of them can then be
- * described without knowing which source has which.
+ * Stores all manifests of a file locally, but none of its chunks. A file that shares some of these
+ * manifests can then be described without knowing which source has each one.
  */
 export async function keepManifests(
   { store }: Pick<ComposeStoreComponents, 'store'>,
@@ -48,10 +51,11 @@ export async function keepManifests(
 }
 
 /**
- * Returns the storage for `composeFile`. New chunks go to this disk.
+ * Creates the storage for `composeFile`. New chunks are written to the local disk.
  *
- * @param options.lease protects new chunks
- * @param options.load loads existing chunks and manifests. By default they must be on this disk (UNAVAILABLE)
+ * @param options.lease protects the new chunks from garbage collection
+ * @param options.load loads existing chunks and manifests. If omitted, loading fails with
+ *   UNAVAILABLE unless they are stored locally
  */
 export function composeStoreOf(
   { store, hashes }: ComposeStoreComponents,

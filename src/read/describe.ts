@@ -1,4 +1,4 @@
-/** Finds out what a CID leads to. */
+/** Determines what a CID refers to. */
 import type { CID } from 'multiformats/cid'
 import type { AbortOptions } from '../base/index.js'
 import { kindOf, openRoot } from '../content/index.js'
@@ -6,7 +6,10 @@ import type { EntryKind } from '../ingest/index.js'
 import type { Fetcher } from './fetch.js'
 import type { ContentSession } from './network.js'
 
-/** Returns the kind and size of a content. Its manifest is loaded and stored for that. */
+/**
+ * Returns the kind and size of the file or folder that a CID refers to. Its manifest is loaded and
+ * stored in the process.
+ */
 export async function describe(
   cid: CID,
   fetcher: Fetcher,

@@ -1,6 +1,7 @@
 /**
- * A session that knows where the cluster keeps the blocks of a file. It asks the holders of the right segment, and
- * calculates the lost chunks of erasure coded extents. Any other content is passed on to the ordinary session.
+ * A fetch session that knows where the cluster stores a file's blocks. It requests each block from
+ * the holders of the right segment, and reconstructs missing chunks of erasure-coded extents.
+ * Requests for any other content are passed on to the underlying session.
  */
 
 import type { CID } from 'multiformats/cid'
@@ -34,44 +35,51 @@ import type { BlockRef, ContentSession, FilesNetwork } from './network.js'
 import type { OpenExtent, OpenExtents } from './open-extents.js'
 import { SlicedExtent, type SlicedExtentComponents, sharedChunks } from './sliced-extent.js'
 
-/** Erasure coded extents that stay open when nothing reads them. Each one has the list of its chunks in memory. */
+/**
+ * Maximum number of idle erasure-coded extents to keep open. Each one holds its chunk list in
+ * memory.
+ */
 const OPEN_MAX = 4
 
 export interface ExtentSessionComponents extends SlicedExtentComponents {
   network: SlicedExtentComponents['network'] & Pick<FilesNetwork, 'whyUnreadable'>
   metadata: StateReader
-  /** Shared by all sessions. */
+  /** The cache of open extents, which all sessions share. */
   openExtents: Pick<OpenExtents, 'open'>
   isConnected(peerId: string): boolean
 }
 
-/** A content that has blocks of the file: one of its segments, or the file itself. */
+/** A unit of storage that contains blocks of the file: one of its segments, or the file itself. */
 interface Stored {
   fileId: FileId
-  /** As it was last seen. It stays if the file is removed, so that a reader can finish. */
+  /**
+   * The last known extent record. It is kept if the file is removed, so that a reader can finish.
+   */
   extent?: ExtentRecord | undefined
 }
 
 interface Layout {
-  /** For a segmented file, the first one is its index. */
+  /**
+   * The file's segments, starting with its index, or just the file itself if it is not segmented.
+   */
   stored: Stored[]
-  /** The position of each one, by the key of its root's digest. */
+  /** The position of each item in `stored`, keyed by the digest of its root. */
   roots: Map<string, number>
   index?: Promise<SegmentIndex> | undefined
 }
 
 /**
- * Wraps a session, so that it can also read segmented and erasure coded files. `fetch` then also throws DATA_LOSS if
- * too few shards can be reached.
+ * Wraps a session so that it can also read segmented and erasure-coded files. `fetch` then also
+ * throws DATA_LOSS if too few shards are reachable.
  */
 export class ExtentSession implements ContentSession {
   readonly #components: ExtentSessionComponents
   readonly #root: CID
   readonly #session: ContentSession
   #layout: Layout | undefined
-  /** The position of the segment that had the last block. */
+  /** The position of the segment that contained the previous block. */
   #last = 0
-  /** By the first slice. The least recently used one is first. */
+  /** The open extents, keyed by their first slice, with the least recently used one first. */
   readonly #open = new Map<string, OpenExtent & { users: number }>()
   readonly #recent = sharedChunks()
   readonly #closing = new AbortController()
@@ -82,6 +90,11 @@ export class ExtentSession implements ContentSession {
     this.#session = session
   }
 
+  /**
+   * Fetches a block of the file, reconstructing it from erasure-coded slices if necessary.
+   *
+   * @throws DATA_LOSS if the file is in the cluster but the block can't be found or reconstructed
+   */
   async fetch(
     ref: BlockRef,
     into?: Uint8Array,
@@ -91,7 +104,8 @@ export class ExtentSession implements ContentSession {
       return await this.#fetch(ref, into, options)
     } catch (cause) {
       if (toDpsError(cause).code !== 'NOT_FOUND') throw cause
-      // A client must not conclude that a file of the drive doesn't exist, only because its data is missing.
+      // A client must not conclude that a file on the drive doesn't exist just because its data is
+      // missing.
       const view = await this.#components.metadata.read({ stale: true }).catch(() => undefined)
       if (view === undefined || contentOf(view, this.#root.bytes) === undefined) throw cause
       const what = `the data of this file is corrupt or missing: ${toDpsError(cause).message}`
@@ -107,7 +121,7 @@ export class ExtentSession implements ContentSession {
     into: Uint8Array | undefined,
     options: AbortOptions & RequestIds,
   ): Promise<Uint8Array> {
-    // The replica may be unavailable for a moment.
+    // The replica may be briefly unavailable.
     const view = await this.#components.metadata.read({ stale: true }).catch(() => undefined)
     const layout = this.#layoutIn(view)
     if (layout === undefined) return this.#session.fetch(ref, into, options)
@@ -117,7 +131,8 @@ export class ExtentSession implements ContentSession {
     if (first !== undefined && extentOfStored(first, view)?.coding === undefined) {
       return this.#session.fetch(this.#atHolders(ref, first), into, options)
     }
-    // An offset may be wrong if the reader has changed the file. Then the block may be in any segment.
+    // The offset may be wrong if the reader has modified the file, in which case the block may be
+    // in any segment.
     const unreadable: ExtentRecord[] = []
     const start = expected ?? this.#last
     for (let tried = 0; tried < stored.length; tried++) {
@@ -138,6 +153,10 @@ export class ExtentSession implements ContentSession {
     return this.#session.fetch(ref, into, options)
   }
 
+  /**
+   * Returns the id of the segment that should contain a block, or undefined if that is unknown. For
+   * a file that is not segmented, returns the file's own id.
+   */
   async segmentWith(
     ref: BlockRef,
     options: AbortOptions & RequestIds,
@@ -148,10 +167,12 @@ export class ExtentSession implements ContentSession {
     return at === undefined ? undefined : layout!.stored[at]?.fileId
   }
 
+  /** Returns the peers of the underlying session. */
   peers(): string[] {
     return this.#session.peers()
   }
 
+  /** Closes the underlying session and all open extents. Calling it again has no effect. */
   close(): void {
     if (this.#closing.signal.aborted) return
     this.#closing.abort(new DpsError('CANCELLED', 'the fetch session is closed'))
@@ -159,13 +180,16 @@ export class ExtentSession implements ContentSession {
     for (const extent of this.#open.values()) extent.close()
   }
 
-  /** The layout can change while the file is open, because the file may be rewritten. */
+  /**
+   * Returns the file's current layout, which can change while the file is open because the file may
+   * be rewritten.
+   */
   #layoutIn(view: View | undefined): Layout | undefined {
     const root = this.#root.bytes
     if (view === undefined || contentOf(view, root) === undefined) return this.#layout
     // Slices are read like ordinary files.
     if (isSlice(view, root)) return undefined
-    // Only the index is compared, because this runs for each block.
+    // Compare only the index, because this runs for every block.
     const known = this.#layout?.stored[0]?.fileId
     if (known === undefined || !isSameFile(known, firstStoredAs(view, root))) {
       const segments = segmentsOf(view, root) ?? [{ fileId: root }]
@@ -178,7 +202,10 @@ export class ExtentSession implements ContentSession {
     return this.#layout
   }
 
-  /** The position of the content that should have the block. Undefined if that is not known. */
+  /**
+   * Returns the position in `layout.stored` that should contain the block, or undefined if that is
+   * unknown.
+   */
   async #expected(
     layout: Layout,
     { cid, offset }: BlockRef,
@@ -189,7 +216,8 @@ export class ExtentSession implements ContentSession {
     if (others.length === 0 || cid.equals(this.#root)) return 0
     const key = digestKey(digestOf(cid))
     if (layout.roots.has(key)) return layout.roots.get(key)
-    // After a rebuild, the history may name segments that no node has, although the blocks are there.
+    // After a rebuild, the history may list segments that no node holds, even though the blocks
+    // exist.
     const hasNoHolder =
       view && contentOf(view, index.fileId) && copiesCount(view, index.fileId) === 0
     if (hasNoHolder) return undefined
@@ -197,7 +225,7 @@ export class ExtentSession implements ContentSession {
       (await getIfIntact(this.#components.store, digestOf(block))) ??
       this.#session.fetch(this.#atHolders({ cid: block }, index))
     layout.index ??= readSegmentIndex(cidOfBytes(index.fileId), load).catch((error) => {
-      // The next fetch tries again.
+      // Let the next fetch retry.
       layout.index = undefined
       throw error
     })
@@ -206,7 +234,10 @@ export class ExtentSession implements ContentSession {
     return offset === undefined ? undefined : ranges.at(offset)
   }
 
-  /** The holders of a file in one extent are the providers of the ordinary session anyway. */
+  /**
+   * Adds a segment's connected holders to a block reference. This isn't needed for an unsegmented
+   * file, whose holders are already the underlying session's providers.
+   */
   #atHolders(ref: BlockRef, { fileId, extent }: Stored): BlockRef {
     if (ref.holders !== undefined || isSameFile(fileId, this.#root.bytes)) return ref
     const having = extent?.holders.filter((each) => hasBytes(each, fileId)) ?? []
@@ -214,7 +245,12 @@ export class ExtentSession implements ContentSession {
     return { ...ref, holders }
   }
 
-  /** @throws DATA_LOSS if too few chunks of the block's stripe are left */
+  /**
+   * Reads a block from an erasure-coded extent. Returns `absent` if the extent doesn't contain the
+   * block, or `unreadable` if the extent can't be opened.
+   *
+   * @throws DATA_LOSS if too few chunks of the block's stripe remain
+   */
   async #fromSlices(
     { coding, contents }: ExtentRecord,
     { cid }: BlockRef,
@@ -238,7 +274,7 @@ export class ExtentSession implements ContentSession {
       return await (into ? extent.read(digest, into, options) : extent.get(digest, options))
     } finally {
       open.users--
-      // An extent that couldn't be opened is tried again by the next fetch.
+      // Close an extent that couldn't be opened, so that the next fetch retries it.
       this.#closeUnused(extent === undefined ? key : undefined)
     }
   }
@@ -261,7 +297,10 @@ export class ExtentSession implements ContentSession {
     return { opened, close }
   }
 
-  /** Names the nodes whose return would help, if there are any. Names no path: the bytes may be somebody else's, too. */
+  /**
+   * Creates the error for an unreadable file, listing any offline nodes that could make it readable
+   * again. It doesn't include a path, because the data may also belong to another user.
+   */
   async #lost(
     extents: readonly ExtentRecord[],
     view: View | undefined,
@@ -269,7 +308,7 @@ export class ExtentSession implements ContentSession {
   ): Promise<DpsError> {
     const { network, store } = this.#components
     const why = await network.whyUnreadable?.(this.#root)
-    // Its holders are no members any more, or have lost their slices.
+    // The holders are no longer members, or have lost their slices.
     if (why?.away.length === 0) {
       const { code, message, hint } = why.error
       return new DpsError(code, message, { cause, hint })

@@ -1,4 +1,4 @@
-/** Stores one file or folder with everything in it, and verifies it. */
+/** Fetches, verifies and stores one file, or one folder with everything in it. */
 import type { CID } from 'multiformats/cid'
 import { batches, childController, copyBytes, DpsError, everyMs, Limit } from '../base/index.js'
 import {
@@ -24,13 +24,19 @@ import { allSettledOrThrow, type ChunkRun, fetchInRuns, wrongFileHash } from './
 import { SmallFileFetcher } from './small-files.js'
 import type { FetchEvent } from './types.js'
 
-/** Chunks up to this size get their own buffer, so that slabs stay free for large ones. */
+/**
+ * Maximum size of a chunk that gets its own buffer, so that slabs remain available for large
+ * chunks.
+ */
 const SMALL_BYTES_MAX = 32 * 1024
-/** Large files of one folder that are fetched at the same time. */
+/** Maximum number of large files in a folder that are fetched concurrently. */
 const FILES_AT_ONCE = 32
-/** So many files begin together, in two such groups at most. Small ones then share lookups, messages and writes. */
+/**
+ * Number of files that are started as a group, with at most two groups in flight. This lets small
+ * files share lookups, messages and writes.
+ */
 const GROUP_FILES = 128
-/** Number of chunks whose presence is checked together. */
+/** Number of chunks whose local presence is checked in one lookup. */
 const LOOKUP_CHUNKS = 512
 const PROGRESS_EVERY_MS = 100
 
@@ -38,9 +44,9 @@ export interface FetchRunComponents {
   store: Pick<ChunkStore, 'put' | 'has' | 'get' | 'stats'>
   hashes: HashPool
   slabs: SlabPool
-  /** Returns the sha2-256 of a composed file, if the cluster knows it. */
+  /** Returns the SHA-256 hash of a composed file, if the cluster knows it. */
   hashOf?(cid: CID): Promise<Digest | undefined>
-  /** Whether the cluster has this content, and so vouches for its size. */
+  /** Checks whether the cluster has this file, in which case its declared size can be trusted. */
   isOfCluster?(cid: CID): Promise<boolean>
 }
 
@@ -61,13 +67,13 @@ interface FileInit {
   load: LoadManifest
 }
 
-/** The state of one running fetch. */
+/** The state of one fetch in progress. */
 export class FetchRun {
-  /** Limit for the entries of a folder; undefined for the default. */
+  /** Maximum number of entries in a folder, or undefined to use the default. */
   maxEntries: number | undefined
-  /** True if the content need not be stored here. */
+  /** True if the fetched data doesn't have to be stored locally. */
   isOptional = false
-  /** The offer of the session, which serves chunks from the slabs until they are stored. */
+  /** The session's offer, which serves chunks to peers from the slabs until they are stored. */
   offer: Offer | undefined
   reportsFolder = false
   fetchedBytes = 0
@@ -99,6 +105,11 @@ export class FetchRun {
     })
   }
 
+  /**
+   * Fetches and stores the file or folder with this CID, and returns its kind and size.
+   *
+   * @throws RESOURCE_EXHAUSTED if it is larger than the disk
+   */
   async root(cid: CID, signal: AbortSignal): Promise<FetchedRoot> {
     if (kindOf(cid) === 'chunk') {
       const [here] = await this.#components.store.has([digestOf(cid)], { lease: this.#lease })
@@ -115,7 +126,10 @@ export class FetchRun {
     return { kind: root.kind, sizeBytes: root.sizeBytes }
   }
 
-  /** Refuses content that claims to be larger than the disk, before anything is written. */
+  /**
+   * Rejects a file or folder whose declared size exceeds the disk's capacity, before anything is
+   * written.
+   */
   async #refuseWhatCannotFit(cid: CID, sizeBytes: number): Promise<void> {
     const { store, isOfCluster } = this.#components
     const { freeBytes, bytes } = await store.stats()
@@ -130,7 +144,7 @@ export class FetchRun {
 
   async #directory(cid: CID, signal: AbortSignal): Promise<void> {
     const controller = childController(signal)
-    /** For each file in progress, in the order of the walk: the size of all files before it. */
+    /** Maps each file in progress, in walk order, to the total size of all files before it. */
     const running = new Map<Promise<void>, number>()
     let walkedBytes = 0
     let onGroupEnded = () => {}
@@ -206,7 +220,10 @@ export class FetchRun {
     if (root.kind === 'file') await this.#file(entry.cid, root, { signal, load })
   }
 
-  /** Loads manifests, and this one only once. A file needs its root several times. */
+  /**
+   * Returns a manifest loader that caches `root`, because fetching a file needs its root several
+   * times.
+   */
   #keeping(root: CID): LoadManifest {
     let kept: Promise<Uint8Array> | undefined
     return (cid, options) => {
@@ -280,7 +297,11 @@ export class FetchRun {
     return all
   }
 
-  /** @returns the hash of the whole file, unless it has only one chunk */
+  /**
+   * Fetches and stores a large file in runs of chunks.
+   *
+   * @returns the hash of the whole file, or undefined if it has only one chunk
+   */
   async #longFile(cid: CID, chunks: number, signal: AbortSignal): Promise<Digest | undefined> {
     const { hashes, slabs } = this.#components
     const whole = chunks > 1 ? hashes.stream() : undefined
@@ -324,7 +345,7 @@ export class FetchRun {
   }
 }
 
-/** Returns a stored chunk, or undefined when it is missing or damaged. */
+/** Returns a locally stored chunk, or undefined if it is missing or corrupt. */
 export async function getIfIntact(
   store: Pick<ChunkStore, 'get'>,
   digest: Digest,

@@ -1,4 +1,4 @@
-/** Fetches content from the store or from peers, verifies it, and stores what is new. */
+/** Fetches blocks from the local store or from peers, verifies them, and stores the new ones. */
 
 import type { CID } from 'multiformats/cid'
 import {
@@ -26,13 +26,18 @@ import { longerPinNotice } from './pin-notice.js'
 import { ReusedChunks } from './reused-chunks.js'
 import type { FetchEvent, FetchOptions } from './types.js'
 
-/** Limit for bytes that readers already have while the store is still writing them. */
+/**
+ * Maximum number of bytes that have been returned to readers while the store is still writing them.
+ */
 const ARRIVING_BYTES_MAX = 4 * 1024 * 1024
-/** The chunks of an interrupted get stay for this long, so that the get can continue. */
+/** How long the chunks of an interrupted get are kept, so that the get can be resumed. */
 const LEASE_TTL_MS = 3600 * 1000
-/** A running fetch renews the record of its cached content this often, and not for each of its blocks. */
+/**
+ * Interval at which a running fetch refreshes the cache record of its root, instead of doing so for
+ * every block.
+ */
 const NOTE_EVERY_MS = 1000
-/** By default, a fetch fails when no peer answers for this long. */
+/** Default stall timeout: a fetch fails if no peer responds for this long. */
 export const FETCH_TIMEOUT_MS = 30_000
 
 export interface FetcherComponents extends FetchRunComponents {
@@ -43,23 +48,31 @@ export interface FetcherComponents extends FetchRunComponents {
   >
   running: RunningOperations
   network: FilesNetwork
-  /** Called for a content of which blocks are about to be stored as cache. */
+  /** Called with the root of a file or folder whose blocks are about to be cached. */
   noteCached?(cid: CID): void
 }
 
 export interface BlockOptions extends AbortOptions, Omit<BlockRef, 'cid'> {
-  /** Resolves before the bytes are stored, for callers that only read. */
+  /**
+   * Returns the bytes without waiting for them to be stored. Intended for callers that only read.
+   */
   ahead?: boolean
-  /** Stores the bytes only if there is room. With `ahead`, a full disk is no error either. */
+  /**
+   * Stores the bytes through this wrapper, which ignores a full disk. A full disk is also ignored
+   * if `ahead` is set.
+   */
   cache?: CacheWrites | undefined
-  /** Doesn't store what was fetched. */
+  /** If true, the fetched block is not stored. */
   isTransient?: boolean
 }
 
-/** Loads blocks from this disk or from peers, and stores those that are new. Throws the errors of `ContentSession`. */
+/**
+ * Loads blocks from the local store or from peers, and stores the new ones. Its methods throw the
+ * errors of `ContentSession`.
+ */
 export class Fetcher {
   readonly #components: FetcherComponents
-  /** Chunks and manifests that are being written to the store, by digest. */
+  /** The chunks and manifests that are currently being written to the store, keyed by digest. */
   readonly #arriving = new Map<string, Uint8Array>()
   #arrivingBytes = 0
 
@@ -68,12 +81,13 @@ export class Fetcher {
   }
 
   /**
-   * Stores everything below `cid`: durable (and pinned if requested) when the summary comes. Without a pin, a disk that
-   * becomes full is no error: a notice says that the content was not stored.
+   * Fetches and stores everything below `cid`, and yields progress events. By the time the summary
+   * is yielded, the data is durable, and pinned if requested. Without a pin, running out of disk
+   * space is not an error; a notice reports that no copy was stored.
    *
-   * @param options.from the id of a peer that has the content
-   * @throws RESOURCE_EXHAUSTED if the content can't fit on the disk or a folder has too many entries, DATA_LOSS if a
-   * file doesn't match its sha2-256
+   * @param options.from the id of a peer that has the data
+   * @throws RESOURCE_EXHAUSTED if the data can't fit on the disk, or a folder has too many entries
+   * @throws DATA_LOSS if a file doesn't match its SHA-256 hash
    */
   fetch(
     cid: CID,
@@ -120,13 +134,15 @@ export class Fetcher {
           run.reportsFolder = options.reportsFolder === true
           const { kind, sizeBytes } = await run.root(cid, signal)
           await store.barrier({ signal })
-          // The lease must still protect the chunks now: a collection may start at any time.
+          // Pin while the lease still protects the chunks, because garbage collection may start at
+          // any time.
           const earlier = options.pin && (await references.pin(cid, { ...options.pin, lease }))
           if (earlier) await push(longerPinNotice(formatCid(cid), earlier))
-          // Announced, because the original publisher may disappear.
+          // Announce the pinned copy, because the original publisher may disappear.
           if (options.pin !== undefined) network.announceLater([cid])
           else if (cache?.isFull || !references.leaseWithId(lease.id)) await push(NOT_CACHED)
-          // Otherwise a reader could publish a private file, by fetching each of its chunks.
+          // Never announce on a caller's behalf: a reader could otherwise publish a private file by
+          // fetching each of its chunks.
           else if (options.caller === undefined) await this.#announceCopy(cid, reused)
           await push({
             type: 'summary',
@@ -137,14 +153,14 @@ export class Fetcher {
             resumedBytes: sizeBytes - run.fetchedBytes,
             peers: session.peers(),
           })
-          // The content is complete, so leases of earlier attempts are not needed.
+          // The fetch is complete, so the leases of earlier attempts are no longer needed.
           for (const left of references.suspendedLeases()) {
             if (left.purpose === 'get' && left.subject === subject)
               await left.release().catch(unlessFull)
           }
           await lease.release().catch(unlessFull)
         } catch (error) {
-          // The lease stays, so that the next attempt finds the chunks fetched so far.
+          // Keep the lease, so that the next attempt finds the chunks fetched so far.
           await lease.suspend().catch(unlessFull)
           throw error
         } finally {
@@ -156,7 +172,10 @@ export class Fetcher {
     )
   }
 
-  /** Offers a complete copy to everybody, unless it may contain private chunks. That is found out in the background. */
+  /**
+   * Announces a complete copy to the swarm, unless it may contain private chunks. That check runs
+   * in the background.
+   */
   async #announceCopy(cid: CID, reused: ReusedChunks): Promise<void> {
     const { references, network, running, isOfCluster } = this.#components
     const announce = () => network.announceCopy(cid).catch(unlessFull)
@@ -164,11 +183,14 @@ export class Fetcher {
     const announceIfPublic = async (signal: AbortSignal) => {
       if (await reused.arePublic(references, { signal })) await announce()
     }
-    // The fetch has succeeded, even if the copy is never offered.
+    // The fetch has succeeded even if the copy is never announced.
     running.run(undefined, announceIfPublic).catch(() => {})
   }
 
-  /** Stores everything below `cid` that is missing here, and returns the number of bytes fetched. The lease protects all of it. */
+  /**
+   * Fetches and stores the blocks below `cid` that are missing locally, and returns the number of
+   * bytes fetched. The lease protects all blocks, including those that were already stored.
+   */
   async complete(
     cid: CID,
     session: ContentSession,
@@ -186,24 +208,28 @@ export class Fetcher {
   }
 
   /**
-   * Returns a function that loads blocks from the store or from peers, and stores them. Without a lease, it stores them
-   * only if there is room.
+   * Returns a function that loads blocks from the store or from peers, and stores them. Without a
+   * lease, blocks are stored only if there is enough free space.
    */
   loader(session: ContentSession, lease?: Lease): LoadManifest {
     const cache = lease === undefined ? new CacheWrites(this.#components.store) : undefined
     return (cid, options) => this.loadBlock(cid, session, lease, { ...options, cache })
   }
 
-  /** Like {@link loader}, for callers that only read. */
+  /**
+   * Returns a block loader for callers that only read. Unlike {@link loader}, it normally doesn't
+   * wait for fetched blocks to be stored.
+   */
   reader(session: ContentSession): LoadManifest {
     return (cid, options) => this.loadBlock(cid, session, undefined, { ...options, ahead: true })
   }
 
   /**
-   * Loads one manifest or chunk from the store or from peers. Unless `session` was asked, nobody else has the bytes.
+   * Loads one manifest or chunk from the store or from peers. The caller has exclusive use of the
+   * returned bytes, unless they were fetched through `session`.
    *
-   * @param lease protects the block, also if it was here before
-   * @throws INVALID_ARGUMENT if a peer's manifest is malformed
+   * @param lease protects the block from garbage collection, even if it was already stored
+   * @throws INVALID_ARGUMENT if a manifest from a peer is malformed
    */
   async loadBlock(
     cid: CID,
@@ -214,7 +240,8 @@ export class Fetcher {
     const { store } = this.#components
     const { signal, sizeBytes, offset } = options
     lease?.protect([digestOf(cid)])
-    // A lease needs the block on the disk, which may refuse what is on its way into the cache.
+    // A lease needs the block on disk, so it can't rely on a pending cache write, which the store
+    // may reject.
     const mayArrive = lease === undefined && this.#arriving.size > 0
     const arriving = mayArrive ? this.#arriving.get(digestKey(digestOf(cid))) : undefined
     const here = arriving ? copyOf(arriving) : await getIfIntact(store, digestOf(cid), signal)
@@ -228,7 +255,7 @@ export class Fetcher {
       undefined,
       { ...(signal && { signal }) },
     )
-    // The digest is right, but the manifest may still be malformed.
+    // The digest matches, but the manifest may still be malformed.
     if (kindOf(cid) === 'manifest') decodeManifest(bytes)
     if (options.isTransient) return bytes
     const room = this.#arrivingBytes + bytes.length <= ARRIVING_BYTES_MAX
@@ -253,7 +280,8 @@ export class Fetcher {
       if (this.#arriving.get(key) === bytes) this.#arriving.delete(key)
       this.#arrivingBytes -= bytes.length
     }
-    // A failing store reports its own errors. The bytes that were read are correct.
+    // Ignore write errors: the store reports its own failures, and the bytes that were read are
+    // still correct.
     running.track(
       store.put([{ digest, kind: kindOf(cid), bytes }], { isCache: true }).then(arrived, arrived),
     )

@@ -1,28 +1,46 @@
 /**
- * Limits the memory that all open handles take together. Each handle has a share, in which it keeps
- * what it used last. When the limit is reached, the share that was not used for the longest time
- * gives way first.
+ * Limits the total memory that all open handles use. Each handle has a share in which it caches its
+ * most recently used data. When the limit is reached, data is evicted from the least recently used
+ * share first.
  */
 
 import { memoryFor } from '../base/index.js'
 
 const IDLE_MS = 10_000
-/** Enough to keep the disk and several peers busy while one reader sends. */
+/**
+ * Maximum readahead, in bytes, which is enough to keep the disk and several peers busy while one
+ * reader is sending.
+ */
 const AHEAD_BYTES_MAX = 8 * 1024 * 1024
 
 export interface HandleMemoryInit {
-  /** Limit for all handles. @default their share of `node.memory` */
+  /**
+   * Memory limit, in bytes, for all handles together.
+   *
+   * @default the handles' portion of `node.memory`
+   */
   totalBytes?: number
-  /** Limit for each handle. @default half of that share */
+  /**
+   * Memory limit, in bytes, for a single handle.
+   *
+   * @default half of the handles' portion of `node.memory`
+   */
   shareBytes?: number
-  /** A share that was not used for this long is emptied. @default 10_000 */
+  /**
+   * Idle time after which a handle's share is emptied.
+   *
+   * @default 10_000
+   */
   idleMs?: number
 }
 
-/** Limits the cache of all open handles together. It evicts from the least recently used handle first. */
+/**
+ * Limits the combined cache size of all open handles, evicting from the least recently used handle
+ * first.
+ */
 export class HandleMemory {
   readonly #init: Required<HandleMemoryInit>
-  /** The shares that hold something, the least recently used first. */
+  /** The non-empty shares, with the least recently used one first. */
   readonly #shares = new Set<MemoryShare>()
   #newest: MemoryShare | undefined
   #usedBytes = 0
@@ -33,22 +51,24 @@ export class HandleMemory {
     this.#init = { totalBytes, shareBytes: totalBytes / 2, idleMs: IDLE_MS, ...init }
   }
 
+  /** Total number of bytes that all handles currently cache. */
   get usedBytes(): number {
     return this.#usedBytes
   }
 
+  /** Maximum number of bytes that a single handle may cache. */
   get shareBytes(): number {
     return this.#init.shareBytes
   }
 
-  /** Number of bytes that one reader may load ahead. It is smaller when many handles are in use. */
+  /** Number of bytes that one reader may read ahead. It shrinks when many handles are in use. */
   get aheadBytes(): number {
     const { totalBytes, shareBytes } = this.#init
     const each = totalBytes / 2 / Math.max(1, this.#shares.size)
     return Math.min(AHEAD_BYTES_MAX, shareBytes / 2, each)
   }
 
-  /** Called by a share that was used. */
+  /** Marks a share as the most recently used one. A share calls this whenever it is accessed. */
   touch(share: MemoryShare): void {
     if (share === this.#newest && this.#shares.has(share)) return
     this.#newest = share
@@ -56,7 +76,10 @@ export class HandleMemory {
     this.#shares.add(share)
   }
 
-  /** Called by a share after each change of its size. Makes room if the total is exceeded. */
+  /**
+   * Accounts for a change in a share's size, and evicts data if the total limit is exceeded. A
+   * share calls this after every size change.
+   */
   count(share: MemoryShare, changeBytes: number): void {
     this.#usedBytes += changeBytes
     if (share.isEmpty) this.#shares.delete(share)
@@ -82,10 +105,13 @@ export class HandleMemory {
   }
 }
 
-/** The chunks that one handle keeps in memory. */
+/** One handle's in-memory cache of chunks and manifests. */
 export class MemoryShare {
   readonly #memory: HandleMemory
-  /** The least recently used first. Creating an `LRUCache` would cost more than reading a small file. */
+  /**
+   * The cached items, with the least recently used one first. This is a plain `Map`, because
+   * creating an `LRUCache` would cost more than reading a small file.
+   */
   readonly #items = new Map<string | number, { value: unknown; sizeBytes: number }>()
   #usedBytes = 0
   usedAtMs = 0
@@ -94,10 +120,14 @@ export class MemoryShare {
     this.#memory = memory
   }
 
+  /** True if the share caches nothing. */
   get isEmpty(): boolean {
     return this.#items.size === 0
   }
 
+  /**
+   * Returns a cached value and marks it as recently used, or returns undefined if it is not cached.
+   */
   get(key: string | number): unknown {
     const item = this.#items.get(key)
     if (item === undefined) return undefined
@@ -107,7 +137,10 @@ export class MemoryShare {
     return item.value
   }
 
-  /** A value that is larger than a share is not kept. */
+  /**
+   * Caches a value, evicting older ones as needed. A value that is larger than the whole share is
+   * not cached.
+   */
   set(key: string | number, value: unknown, sizeBytes: number): void {
     const { shareBytes } = this.#memory
     this.delete(key)
@@ -119,7 +152,10 @@ export class MemoryShare {
     this.#count(item.sizeBytes)
   }
 
-  /** Replaces `before` by a value of the same size, or drops it, if it is still there. */
+  /**
+   * Replaces the cached value with another of the same size, or deletes it if `value` is undefined.
+   * Does nothing unless the cached value is still `before`.
+   */
   replace(key: string | number, before: unknown, value: unknown): void {
     const item = this.#items.get(key)
     if (item?.value !== before) return
@@ -127,6 +163,7 @@ export class MemoryShare {
     else item!.value = value
   }
 
+  /** Removes a value from the cache, if it is present. */
   delete(key: string | number): void {
     const item = this.#items.get(key)
     if (item === undefined) return
@@ -134,11 +171,13 @@ export class MemoryShare {
     this.#count(-item.sizeBytes)
   }
 
+  /** Evicts the least recently used value, if there is one. */
   dropOldest(): void {
     const [oldest] = this.#items.keys()
     if (oldest !== undefined) this.delete(oldest)
   }
 
+  /** Removes all values from the cache. */
   clear(): void {
     this.#items.clear()
     this.#count(-this.#usedBytes)

@@ -1,4 +1,7 @@
-/** An open file or folder. Reading by offset keeps the manifests and the last chunks in memory. */
+/**
+ * A handle to an open file or folder. It caches the manifests and the most recently read chunks in
+ * memory, for reads by offset.
+ */
 import type { CID } from 'multiformats/cid'
 import {
   type AbortOptions,
@@ -25,24 +28,35 @@ import type { BlockOptions, Fetcher } from './fetch.js'
 import { type HandleMemory, MemoryShare } from './handle-memory.js'
 import type { ContentSession } from './network.js'
 
-/** Larger ranges are streamed, so that nobody needs them in memory at once. */
+/**
+ * Maximum length of a single read, in bytes. Larger ranges must be streamed, so that they are never
+ * in memory all at once.
+ */
 const READ_BYTES_MAX = 8 * 1024 * 1024
-/** Results up to this size are copied: a view would keep a whole chunk in memory. */
+/**
+ * Maximum size of a result that is copied rather than returned as a view, because a view would keep
+ * the whole chunk in memory.
+ */
 const COPIED_BYTES_MAX = 64 * 1024
 /**
- * A read that begins this close to the end of the last one continues it, because a kernel sends
- * several requests at once.
+ * Maximum distance from the end of the previous read at which a read still counts as sequential.
+ * Some slack is needed because the kernel sends several requests at once.
  */
 const NEAR_BYTES = 512 * 1024
-/** A read of a part of a chunk costs at least as much as one of this size. */
+/** Minimum cost, in bytes, that is attributed to a partial read of a chunk. */
 const PART_BYTES_MIN = 64 * 1024
-/** A chunk is loaded into memory when its parts that were read add up to this many times its size. */
+/**
+ * A whole chunk is loaded into memory once its partial reads add up to this many times its size.
+ */
 const PARTS_FACTOR = 2
-/** Memory for remembering that parts of a chunk were read. */
+/** Memory, in bytes, that is charged for tracking the partial reads of one chunk. */
 const PARTS_ENTRY_BYTES = 128
-/** A file that stays open is reported as used this often, while it is read. */
+/** Interval at which an open file is reported as in use while it is being read. */
 const NOTE_EVERY_MS = MINUTE_MS
-/** Shared by all handles, because a stack trace costs as much as a small read. */
+/**
+ * The error for a closed handle. All handles share it, because capturing a stack trace costs as
+ * much as a small read.
+ */
 const CLOSED = new DpsError('CANCELLED', 'the file was closed')
 
 export interface HandleComponents {
@@ -52,19 +66,19 @@ export interface HandleComponents {
   memory: HandleMemory
   running: RunningOperations
   openSession(): ContentSession
-  /** Reports that the content is in use. */
+  /** Reports that the file is being read. */
   noteRead?: (() => void) | undefined
 }
 
 /**
- * Reads one version of a content, by offset or as a stream. The caller must close it.
+ * Reads one version of a file, by offset or as a stream. The caller must close the handle.
  *
- * The stored chunks stay on this disk while it is open, even if the path that it was opened by gets
- * another content. Many handles may be open: {@link HandleMemory} limits what they keep in memory,
- * and an idle handle keeps almost nothing.
+ * While the handle is open, its locally stored chunks stay on disk, even if the path that was
+ * opened is overwritten. Many handles may be open at once: {@link HandleMemory} limits their
+ * memory, and an idle handle uses almost none.
  *
- * Failures: reads may be repeated. NOT_FOUND if no peer has a chunk, UNAVAILABLE if the peers that
- * have it can't be reached, DATA_LOSS if a chunk doesn't match the manifest.
+ * Failed reads may be retried. They throw NOT_FOUND if no peer has a chunk, UNAVAILABLE if the
+ * peers that have it are unreachable, and DATA_LOSS if a chunk doesn't match the manifest.
  */
 export class ContentHandle {
   readonly cid: CID
@@ -73,17 +87,20 @@ export class ContentHandle {
   readonly #components: HandleComponents
   readonly #endReading: () => void
   readonly #share: MemoryShare
-  /** Opened by the first request: a content that is stored here needs no session. */
+  /**
+   * The session with peers. It is opened on first use, because a locally stored file doesn't need
+   * one.
+   */
   #peers: { session: ContentSession; closing: ReturnType<typeof childController> } | undefined
   #map: FileMap | undefined
-  /** Set while a lazy handle loads its root. */
+  /** Set while a lazy handle is loading its root manifest. */
   #opening: Promise<void> | undefined
   #notedAtMs = Number.NEGATIVE_INFINITY
   #isClosed = false
-  /** The last reads that followed each other: where they began and ended. */
+  /** The start and end of the current run of sequential reads, and how far readahead has got. */
   #run = { from: 0, to: Number.NEGATIVE_INFINITY, aheadTo: 0 }
 
-  /** Loads the manifest, from the store or from peers. */
+  /** Opens a handle, loading the root manifest from the store or from peers. */
   static async open(
     cid: CID,
     components: HandleComponents,
@@ -100,7 +117,7 @@ export class ContentHandle {
     }
   }
 
-  /** A handle for a file whose size is known. It loads nothing before the first read. */
+  /** Creates a handle for a file of known size, without loading anything until the first read. */
   static lazy(cid: CID, components: HandleComponents, sizeBytes: number): ContentHandle {
     const handle = new ContentHandle(cid, components)
     handle.#sizeBytes = sizeBytes
@@ -114,11 +131,12 @@ export class ContentHandle {
     this.#share = new MemoryShare(components.memory)
   }
 
+  /** Whether the handle refers to a file or a directory. */
   get kind(): EntryKind {
     return this.#kind
   }
 
-  /** Size of the file, or of all content below the folder. */
+  /** Size of the file in bytes, or the total size of all files below the folder. */
   get sizeBytes(): number {
     return this.#sizeBytes
   }
@@ -149,11 +167,13 @@ export class ContentHandle {
   }
 
   /**
-   * Returns the bytes from `offset` to `offset + length`, or to the end of the file. Don't change
-   * them: they may be a view on memory that other reads use. Reads that follow each other load
-   * ahead, others load only what they need.
+   * Returns the bytes from `offset` to `offset + length`, or to the end of the file. The caller
+   * must not modify them, because they may be a view into memory that other reads share. Sequential
+   * reads trigger readahead, while random reads load only what they need.
+   *
    * @param length at most 8 MiB
-   * @throws INVALID_ARGUMENT for a folder, a negative number or a larger length; CANCELLED after {@link close}
+   * @throws INVALID_ARGUMENT for a folder, a negative offset or length, or a length above the limit
+   * @throws CANCELLED after {@link close}
    */
   async read(offset: number, length: number, { signal }: AbortOptions = {}): Promise<Uint8Array> {
     if (length > READ_BYTES_MAX) {
@@ -184,7 +204,10 @@ export class ContentHandle {
     return piece.length <= COPIED_BYTES_MAX ? new Uint8Array(piece) : piece
   }
 
-  /** Yields the bytes in order, chunk by chunk. Fails like {@link read}, but the length has no limit. */
+  /**
+   * Yields the file's bytes in order, one chunk at a time. Throws the same errors as {@link read},
+   * but has no length limit.
+   */
   async *stream(
     options: AbortOptions & { offset?: number; length?: number } = {},
   ): AsyncGenerator<Uint8Array> {
@@ -196,7 +219,7 @@ export class ContentHandle {
       const chunk = this.#knownChunkAt(at) ?? (await raceSignal(this.#chunkAt(at), signal))
       const loading = this.#bytesOf(chunk)
       const { aheadBytes } = this.#components.memory
-      // Several chunks are requested together, because each request wakes a thread.
+      // Request several chunks at once, because each request wakes a thread.
       if (aheadTo - at <= aheadBytes * 0.75) {
         const from = Math.max(chunk.offset + chunk.sizeBytes, aheadTo)
         aheadTo = Math.min(end, at + aheadBytes)
@@ -212,15 +235,19 @@ export class ContentHandle {
   }
 
   /**
-   * Frees the memory of a piece of {@link stream} at once, if nothing else can have it. The piece is empty afterwards.
-   * Only for a caller that shares the handle with nobody.
+   * Immediately frees the memory of a piece yielded by {@link stream}, unless something else may
+   * still reference it. A freed piece becomes empty. Only call this if the handle is not shared
+   * with other callers.
    */
   free(piece: Uint8Array): void {
-    // Chunks from peers also go to the store, and a part of a chunk stays in the share.
+    // Chunks from peers are also passed to the store, and a partially read chunk stays in the
+    // cache.
     if (this.#peers === undefined && piece.length === piece.buffer.byteLength) freeMemory(piece)
   }
 
-  /** Cancels running reads, and frees the memory and the chunks. */
+  /**
+   * Cancels pending reads, frees the cached data, and releases the chunks for garbage collection.
+   */
   close(): void {
     if (this.#isClosed) return
     this.#isClosed = true
@@ -231,7 +258,7 @@ export class ContentHandle {
     this.#share.clear()
   }
 
-  /** @throws after {@link close}, and when the node stops */
+  /** Throws if the handle has been closed or the node is stopping. */
   #checkOpen(): void {
     if (this.#isClosed) throw CLOSED
     this.#components.running.signal.throwIfAborted()
@@ -257,7 +284,7 @@ export class ContentHandle {
     return Math.min(offset + length, this.#sizeBytes)
   }
 
-  /** Undefined if a manifest must be loaded first. */
+  /** Returns the chunk that contains `offset`, or undefined if a manifest must be loaded first. */
   #knownChunkAt(offset: number): FileChunk | undefined {
     const leaf = this.#map?.knownLeafAt(offset)
     return leaf?.child(leaf.indexAt(offset))
@@ -277,8 +304,8 @@ export class ContentHandle {
   }
 
   /**
-   * Reads only a part of a stored chunk. Returns `undefined` if the whole chunk is the better
-   * choice: it is in memory already, or its parts were read so often that it belongs there.
+   * Reads just part of a stored chunk. Returns `undefined` if using the whole chunk is better,
+   * because it is already in memory or has had enough partial reads to be worth caching.
    */
   #partOf(chunk: FileChunk, from: number, to: number): Promise<Uint8Array> | undefined {
     if (this.#share.get(chunk.offset) !== undefined) return undefined
@@ -325,7 +352,10 @@ export class ContentHandle {
     return this.#peers.session.fetch(block, into, { signal: this.#peers.closing.signal })
   }
 
-  /** Loads at most twice as much ahead as the last reads have read in order. */
+  /**
+   * Starts readahead for sequential reads, limited to twice the number of bytes read in the current
+   * run.
+   */
   #loadAhead(offset: number, end: number): void {
     const run = this.#run
     if (Math.abs(offset - run.to) > NEAR_BYTES) {
@@ -349,16 +379,16 @@ export class ContentHandle {
         at = chunk.offset + chunk.sizeBytes
       }
     }
-    // The read that needs these bytes reports the error.
+    // Ignore readahead errors, because the read that needs these bytes will report them.
     this.#components.running.track(load().catch(() => {}))
   }
 }
 
-/** The key of a manifest in a share. Those of chunks are their offsets. */
+/** Returns the cache key of a manifest. Chunks are keyed by their offsets instead. */
 function nodeKey(level: number, start: number): string | number {
   return level < 0 ? level : `${level}/${start}`
 }
 
-/** The part of a handle that the gateway uses. */
+/** The subset of a handle's interface that the gateway uses. */
 export type OpenContent = Pick<ContentHandle, 'cid' | 'kind' | 'sizeBytes' | 'stream' | 'close'> &
   Partial<Pick<ContentHandle, 'free'>>

@@ -1,9 +1,10 @@
 /**
- * The read path: reads a content by its CID, wherever its chunks are.
+ * The read path: reads a file or folder by its CID, wherever its chunks are stored.
  *
- * Goals: every byte is verified. A range costs only its own chunks. An interrupted get can be resumed.
- * Callers don't notice whether chunks come from this disk, from a holder or from erasure coded slices.
- * Non-goals: the protocol between peers (exchange), finding peers (network), paths (drive).
+ * Goals: every byte is verified, reading a range costs only the chunks in that range, and an
+ * interrupted get can be resumed. Callers don't need to know whether chunks come from the local
+ * disk, from a holder or from erasure-coded slices. Non-goals: the protocol between peers
+ * (exchange), finding peers (network), and paths (drive).
  */
 
 export { notingFetches } from './cache-writes.js'

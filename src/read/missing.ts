@@ -1,4 +1,4 @@
-/** Finds out what of a file or folder is missing on this disk. */
+/** Determines which parts of a file or folder are missing from the local disk. */
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, batches, DpsError, toDpsError } from '../base/index.js'
 import { type Digest, digestOf, eachOnce, formatCid, treeBlocks } from '../content/index.js'
@@ -7,24 +7,31 @@ import { getIfIntact } from './fetch-run.js'
 
 const LOOKUP_CHUNKS = 512
 
-/** The chunks of a content that are not on this disk: their number and their total size. */
+/** The number and total size of the chunks of a file or folder that are not stored locally. */
 export interface Missing {
   chunks: number
   sizeBytes: number
-  /** False if a manifest is missing: then the other numbers are too small. */
+  /**
+   * True if the counts are complete. It is false if a manifest is missing, in which case they are
+   * too low.
+   */
   isAll: boolean
-  /** Whether the first block of the file is missing too. */
+  /** True if the file's root block is missing too. */
   isRoot: boolean
-  /** The digest of one missing block. While it is missing, the content is incomplete. */
+  /**
+   * The digest of one missing block. The file or folder is incomplete for as long as this block is
+   * missing.
+   */
   example?: Digest
 }
 
 /**
- * Returns undefined if the whole file or folder is stored here. Reads its manifests, and looks up its chunks.
- * Content with contradictory manifests counts as complete, because no other copy can be better.
+ * Returns what is missing of a file or folder, or undefined if all of it is stored locally. Reads
+ * its manifests and looks up its chunks. A tree with inconsistent manifests counts as complete,
+ * because no other copy could be better.
  *
- * @param options.lease protects what is found
- * @param options.reads reads the chunks too, which finds and quarantines damaged ones
+ * @param options.lease protects the blocks that are found from garbage collection
+ * @param options.reads also reads the chunks, which detects and quarantines corrupt ones
  */
 export async function missingOf(
   cid: CID,
@@ -45,7 +52,7 @@ export async function missingOf(
   try {
     const blocks = treeBlocks(cid, load, { ...options, skip: eachOnce() })
     for await (const batch of batches(blocks, LOOKUP_CHUNKS)) {
-      // Manifests were read, so they are here.
+      // The manifests have just been read, so only the chunks need to be checked.
       const chunks = batch.filter(({ kind }) => kind === 'chunk')
       const digests = chunks.map(({ digest }) => digest)
       if (options.reads) for (const digest of digests) await getIfIntact(store, digest, signal)

@@ -1,6 +1,7 @@
 /**
- * The interface through which reads and writes reach other peers. Without a network (`offlineNetwork`), content
- * that is not stored here can't be found, and announcements wait for the next start of the node.
+ * The interface through which reads and writes reach other peers. Without a network
+ * (`offlineNetwork`), only locally stored data can be read, and announcements are deferred until
+ * the node next starts.
  */
 
 import type { CID } from 'multiformats/cid'
@@ -10,83 +11,120 @@ import type { CopyResult } from '../ingest/index.js'
 import type { RequestIds } from '../observability/index.js'
 import type { NewChunk } from '../store/index.js'
 
-/** A chunk or manifest that is fetched. */
+/** Identifies a chunk or manifest to fetch. */
 export interface BlockRef {
   cid: CID
   sizeBytes?: number | undefined
-  /** An offset in the file at which this block is needed. Erasure coded files are searched from there. */
+  /**
+   * A file offset at which this block is needed. In erasure-coded files, the search for the block
+   * starts there.
+   */
   offset?: number | undefined
-  /** Connected peers that have it. */
+  /** Connected peers that are known to have the block. */
   holders?: readonly string[]
-  /** Gets the block if a peer outside of the cluster sends it. */
+  /** The offer to add the block to if it comes from a peer outside of the cluster. */
   offer?: Offer | undefined
-  /** True if the caller has another source, so that an outage of the peers is not waited out. */
+  /**
+   * True if the caller has another source, in which case the fetch doesn't wait for unreachable
+   * peers to come back.
+   */
   hasFallback?: boolean
 }
 
-/** The peers that may have the chunks of one root, for one fetch. */
+/** A session for fetching the blocks below one root from the peers that may have them. */
 export interface ContentSession {
   /**
    * Fetches a chunk or manifest and verifies it.
    *
-   * @param into receives the bytes. It must have exactly the right length
-   * @param options its ids replace those of the session, which several requests may share
-   * @throws NOT_FOUND if no peer has it, UNAVAILABLE if those that have it can't be reached
+   * @param into an optional buffer for the bytes, which must have exactly the block's length
+   * @param options its request ids override those of the session, because several requests may
+   *   share a session
+   * @throws NOT_FOUND if no peer has the block
+   * @throws UNAVAILABLE if the peers that have it are unreachable
    */
   fetch(ref: BlockRef, into?: Uint8Array, options?: AbortOptions & RequestIds): Promise<Uint8Array>
-  /** The file_id of the segment that should have a block. Undefined if that is not known. May fetch the file's index. */
+  /**
+   * Returns the file id of the segment that should contain a block, or undefined if that is
+   * unknown. May fetch the file's index.
+   */
   segmentWith?(ref: BlockRef, options: AbortOptions): Promise<Uint8Array | undefined>
-  /** Ids of the peers that sent data. */
+  /** Returns the ids of the peers that have sent data. */
   peers(): string[]
   close(): void
 }
 
 export interface SessionOptions extends RequestIds {
   timeoutMs: number
-  /** A peer that has the content. It is asked before any search. */
+  /** A peer that is known to have the data. It is tried before searching for providers. */
   from?: string
-  /** Asks only members of the cluster. @default true for roots that the cluster keeps private */
+  /**
+   * Queries only members of the cluster.
+   *
+   * @default true for roots that the cluster keeps private
+   */
   membersOnly?: boolean
-  /** Uses only the other sources: vaults, and slices. @default false */
+  /**
+   * Skips peers, and uses only vaults and erasure-coded slices.
+   *
+   * @default false
+   */
   skipsPeers?: boolean
-  /** @default an outage is a stall like any other */
+  /**
+   * How to wait for peers that become unreachable during the fetch.
+   *
+   * @default an outage is treated like any other stall
+   */
   outage?: OutagePolicy | undefined
 }
 
-/** Adds another source of blocks to a session. @param open opens the session with the peers */
+/**
+ * Wraps a session to add another source of blocks.
+ *
+ * @param open opens the underlying session with the peers
+ */
 export type SessionWrapper = (root: CID, open: () => ContentSession) => ContentSession
 
+/** A session wrapper that adds no other source, so that blocks come only from peers. */
 export const ONLY_PEERS: SessionWrapper = (_, open) => open()
 
-/** Fetches, announces and copies contents between peers. See `SwarmNetwork` and {@link offlineNetwork}. */
+/**
+ * Fetches, announces and replicates files between peers. See `SwarmNetwork` and
+ * {@link offlineNetwork}.
+ */
 export interface FilesNetwork {
   /** Opens a session for the blocks below `root`. The caller must close it. */
   openSession(root: CID, options: SessionOptions): ContentSession
-  /** Begins to share the blocks of a fetch, unless `root` is private. The caller must close the offer. */
+  /**
+   * Starts sharing the blocks of a fetch in progress, unless `root` is private. The caller must
+   * close the offer.
+   */
   openOffer?(root: CID): Promise<Offer | undefined>
-  /** Announces now. Returns false when it took longer than `waitMs` or no peer was connected. */
+  /**
+   * Announces the roots immediately. Returns false if that took longer than `waitMs` or no peer was
+   * connected.
+   */
   announce(roots: readonly CID[], waitMs: number, signal?: AbortSignal): Promise<boolean>
-  /** Adds the CIDs to a persistent queue, which is announced in the background. */
+  /** Adds the CIDs to a persistent queue, from which they are announced in the background. */
   announceLater(cids: readonly CID[]): void
-  /** Announces a content that was fetched completely, unless the cluster keeps it private. */
+  /** Announces a completely fetched file or folder, unless the cluster keeps it private. */
   announceCopy(cid: CID): Promise<void>
   /** Stops announcing these CIDs. */
   forget(cids: readonly CID[]): Promise<void>
   /** Asks `copies` other peers to fetch and keep `root`. */
   seed(root: CID, copies: number, options?: AbortOptions): Promise<CopyResult[]>
   /**
-   * Returns for each content the connected members of the cluster that have its first block. Asks
-   * nobody else.
+   * Returns, for each CID, the connected cluster members that have its root block. Peers outside of
+   * the cluster are never queried.
    *
-   * @param options.orSilent also returns the members that don't answer in time. @default false
+   * @param options.orSilent also includes the members that don't respond in time. Defaults to false
    */
   membersWith(
     cids: readonly CID[],
     options?: AbortOptions & RequestIds & { orSilent?: boolean },
   ): Promise<string[][]>
   /**
-   * Stores chunks on the disk of another member, which keeps them until the transaction `lease` has
-   * ended. See `ChunkClient.store`.
+   * Stores chunks on another member, which keeps them until the transaction `lease` ends. See
+   * `ChunkClient.store`.
    */
   store(
     peerId: string,
@@ -94,24 +132,33 @@ export interface FilesNetwork {
     chunks: readonly NewChunk[],
     options?: StoreOptions,
   ): Promise<unknown>
-  /** Resolves when the chunks of another member are on its disk. See `ChunkClient.sync`. */
+  /**
+   * Resolves once the chunks sent to another member are durable on its disk. See
+   * `ChunkClient.sync`.
+   */
   sync(peerId: string, unsynced: Unsynced, options?: AbortOptions & RequestIds): Promise<void>
-  /** See `ChunkClient.isMakingRoom`. */
+  /**
+   * Checks whether chunks may be waiting for free space on a member's disk. See
+   * `ChunkClient.isMakingRoom`.
+   */
   isMakingRoom?(peerId: string): boolean
-  /** See `ChunkClient.release`. */
+  /** Releases a lease on another member before its transaction ends. See `ChunkClient.release`. */
   release?(peerId: string, lease: string, options?: AbortOptions): Promise<void>
-  /** Says why the cluster can't read a content now. Undefined if it can. */
+  /** Returns the reason why the cluster can't currently read a file, or undefined if it can. */
   whyUnreadable?(root: CID): Promise<Unreadable | undefined>
-  /** Calls the listener when a member has connected. Returns a function that removes it. */
+  /**
+   * Registers a listener that is called whenever a member connects. Returns a function that removes
+   * the listener.
+   */
   onMember(listener: () => void): () => void
-  /** Returns the peers that were found within `timeoutMs`. */
+  /** Returns the providers of `cid` that were found within `timeoutMs`. */
   providers(cid: CID, timeoutMs: number, options?: AbortOptions): Promise<CopyResult[]>
 }
 
 /**
- * The network of a command without a running node. It stores no announcements, because every
- * start of a node announces the pins.
- * Calls that need a peer throw UNAVAILABLE with the reason NODE_NOT_RUNNING.
+ * Returns the network for a command that runs without a node. It doesn't queue announcements,
+ * because a node announces all pins whenever it starts. Calls that need a peer throw UNAVAILABLE
+ * with the reason NODE_NOT_RUNNING.
  */
 export function offlineNetwork(dataDir: string, wrapSession = ONLY_PEERS): FilesNetwork {
   const offline = async () => {

@@ -1,6 +1,7 @@
 /**
- * Keeps erasure coded extents of small files open for a moment. Opening one loads the map of up to 1,024 files, and
- * asks the members for all their chunks. The next file of a folder is usually in the same extent.
+ * Briefly caches open erasure-coded extents that contain small files. Opening one is expensive,
+ * because it loads the map of up to 1,024 files and queries the members about all their chunks, and
+ * the next file in a folder is usually in the same extent.
  */
 
 import { LRUCache } from 'lru-cache'
@@ -8,29 +9,32 @@ import type { ExtentCoding } from '../metadata/index.js'
 import type { RequestIds } from '../observability/index.js'
 import { SlicedExtent, type SlicedExtentComponents, sharedChunks } from './sliced-extent.js'
 
-/** Each one may keep 16 MiB of chunks in memory. */
+/** Maximum number of cached extents. Each one may hold 16 MiB of chunks in memory. */
 const KEPT_MAX = 4
-/** After this time an extent is opened again, so that holders that have returned are used. */
+/**
+ * How long an extent stays cached. It is reopened afterwards, so that holders that have come back
+ * online are used.
+ */
 const KEPT_MS = 10_000
 
-/** One use of an extent. */
+/** A reference to an open extent, which must be closed after use. */
 export interface OpenExtent {
-  /** Undefined if no slice can be read now. */
+  /** Resolves to the extent, or to undefined if no slice is currently readable. */
   readonly opened: Promise<SlicedExtent | undefined>
   close(): void
 }
 
 interface SharedExtent {
   opened: Promise<SlicedExtent | undefined>
-  /** Counts this class too, while it keeps the extent. */
+  /** The reference count, which includes the cache's own reference while it holds the extent. */
   users: number
   closing: AbortController
 }
 
-/** A cache of open erasure coded extents: the last four, each for ten seconds. */
+/** Caches the four most recently used erasure-coded extents, each for ten seconds. */
 export class OpenExtents {
   readonly #components: SlicedExtentComponents
-  /** By the file_id of the first slice. */
+  /** The cached extents, keyed by the file id of their first slice. */
   readonly #kept = new LRUCache<string, SharedExtent>({
     max: KEPT_MAX,
     ttl: KEPT_MS,
@@ -43,7 +47,10 @@ export class OpenExtents {
     this.#components = components
   }
 
-  /** Opens an extent, or shares one that is open already. Close the result exactly once. */
+  /**
+   * Opens an extent, or shares one that is already open. The caller must close the result exactly
+   * once.
+   */
   open(coding: Pick<ExtentCoding, 'slices'>, ids: RequestIds = {}): OpenExtent {
     const key = Buffer.from(coding.slices[0]!).toString('latin1')
     const shared = this.#kept.get(key) ?? this.#keep(key, coding, ids)

@@ -1,12 +1,13 @@
-/**
- * The notice for a pin that lasts longer than the requested ttl, because it was pinned for longer
- * before.
- */
+/** The notice for a pin that outlasts the requested TTL because an earlier pin lasts longer. */
 
 import type { Notice } from '../ingest/index.js'
 import type { Pin } from '../store/index.js'
 
-/** @param what the pinned content, as the user named it */
+/**
+ * Creates the notice that an existing, longer pin takes precedence over the requested TTL.
+ *
+ * @param what the pinned file or folder, as the user specified it
+ */
 export function longerPinNotice(what: string, { expiresAt }: Pin): Notice {
   const end =
     expiresAt === undefined ? 'without an end' : `until ${new Date(expiresAt).toISOString()}`

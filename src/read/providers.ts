@@ -1,4 +1,4 @@
-/** Finds peers that have a content: first asks connected peers, then the DHT. */
+/** Finds the peers that have a CID, by querying connected peers first and then the DHT. */
 
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, childController, DpsError, delay } from '../base/index.js'
@@ -7,30 +7,42 @@ import type { ChunkClient, FoundProvider, Reputation, Strangers } from '../excha
 import type { Discovery, Host } from '../network/index.js'
 import { type RequestIds, requestIdsOf } from '../observability/index.js'
 
-/** The number of connected peers that are asked at once. A question is cheap; a DHT lookup takes several round trips. */
+/**
+ * Number of connected peers that are queried initially. A direct query is cheap, while a DHT lookup
+ * takes several round trips.
+ */
 const ASKED_FIRST = 8
-/** Together with the DHT, more peers are asked, including those that connect meanwhile. Temporary peers may be in no DHT. */
+/**
+ * Maximum number of peers that are queried alongside the DHT lookup, including those that connect
+ * in the meantime. Temporary peers may not be in any DHT.
+ */
 const ASKED_MAX = 64
 const ASK_TIMEOUT_MS = 2_000
-/** The nearest of them are asked for the manifest itself, which saves a round trip. */
+/**
+ * Number of nearest peers that are asked for the manifest itself rather than whether they have it,
+ * which saves a round trip.
+ */
 const GIVING_MAX = 3
-/** Larger manifests are not requested this way, because several peers may send the same one. */
+/**
+ * Maximum size, in bytes, of a manifest that is requested during the search. It is small because
+ * several peers may send the same manifest.
+ */
 const GIVEN_BYTES_MAX = 16 * 1024
-/** Delay before the DHT is asked, because a lookup there costs more than a small file. */
+/** Delay before starting the DHT lookup, which costs more than fetching a small file. */
 const LOOK_AFTER_MS = 50
 
 export interface ProvidersComponents {
   host: Pick<Host, 'peers' | 'onConnect'>
   discovery: Pick<Discovery, 'findProviders'>
   client: Pick<ChunkClient, 'has' | 'retrieve'>
-  /** Peers that have lied before are not asked. */
+  /** Used to skip peers that have sent false data before. */
   reputation: Pick<Reputation, 'trusted' | 'report'>
 }
 
 /**
- * Yields each provider once, as it is found. Ends when the DHT has no more and all peers have
- * answered. The DHT is only asked when the consumer wants more providers than the connected peers
- * gave.
+ * Yields each provider once, as soon as it is found. Ends when the DHT lookup has finished and all
+ * queried peers have responded. The DHT is used only if the consumer wants more providers than the
+ * connected peers supply.
  */
 export async function* providersOf(
   cid: CID,
@@ -56,8 +68,8 @@ export async function* providersOf(
   const askToGive = async ({ peerId, addr }: { peerId: string; addr: string }) => {
     try {
       const root = await client.retrieve(peerId, cid, GIVEN_BYTES_MAX, call)
-      // Checked here and not by the consumer, which may have stopped waiting. A false answer must
-      // be reported anyway.
+      // Verify the manifest here, because the consumer may have stopped waiting and a false
+      // response must be reported regardless.
       if (compareDigests(sha256(root.subarray()), digestOf(cid)) === 0) {
         add({ peerId, addrs: [addr], root })
       } else reputation.report(peerId, 'wrong-bytes')
@@ -70,7 +82,7 @@ export async function* providersOf(
   const look = async () => {
     for await (const provider of discovery.findProviders(cid, { signal })) add(provider)
   }
-  // Nearest peers first, because the first answer is used.
+  // Query the nearest peers first, because the first response is used.
   const nearestFirst = () =>
     host
       .peers()
@@ -89,7 +101,7 @@ export async function* providersOf(
       const gives = asked.size < GIVING_MAX && kindOf(cid) === 'manifest'
       asked.add(peer.peerId)
       running++
-      // A peer that doesn't support the protocol, or fails, counts as not having the content.
+      // A peer that fails or doesn't support the protocol is treated as not having the CID.
       ;(gives ? askToGive(peer) : ask(peer)).then(settle, settle)
     }
   }
@@ -131,7 +143,11 @@ export async function* providersOf(
   }
 }
 
-/** Returns the peers of a host with which a fetch may be shared. @param isMember true for the members of its cluster */
+/**
+ * Returns an interface to the peers outside of the cluster, with which a fetch may be shared.
+ *
+ * @param isMember returns true for the members of this node's cluster
+ */
 export function strangersOf(
   host: Pick<Host, 'peerId' | 'isConnected' | 'learn'>,
   isMember: (peerId: string) => boolean = () => false,

@@ -1,8 +1,9 @@
 /**
- * Keeps a fetched copy from publishing private chunks.
+ * Prevents a fetched copy from publishing private chunks.
  *
- * A node offers a complete copy to everybody, with all of its chunks. A stranger's manifest can also list private chunks
- * that this node or another member has, and the fetch then completes without any stranger sending them.
+ * A node offers a complete copy, with all of its chunks, to anyone. But a manifest from outside the
+ * cluster can list private chunks that this node or another member has, and the fetch would then
+ * complete without any outside peer having sent them.
  */
 import { type AbortOptions, batches, delay } from '../base/index.js'
 import { type Digest, digestKey, digestOf, digestOfKey } from '../content/index.js'
@@ -10,16 +11,25 @@ import type { Offer } from '../exchange/index.js'
 import type { ChunkStore, References } from '../store/index.js'
 import type { ContentSession } from './network.js'
 
-/** A fetch that reuses more chunks than this is not offered, which bounds the memory to about 20 MB. */
+/**
+ * Maximum number of reused chunks to track, which bounds memory use to about 20 MB. A fetch that
+ * reuses more is not offered.
+ */
 const CHUNKS_MAX = 200_000
 const LOOKUP_CHUNKS = 512
-/** How long to wait until an earlier copy with the same chunks counts as public. */
+/** How long to wait for an earlier copy with the same chunks to become public. */
 const PUBLIC_WAIT_MS = 30_000
-/** The lookups wait this long for each chunk, up to the maximum. Until then, the user is usually still reading the copy. */
+/**
+ * Delay per chunk before the lookups start, up to `DEFERRED_MS_MAX`. The user is usually still
+ * reading the copy during that time.
+ */
 const DEFERRED_MS_PER_CHUNK = 1
 const DEFERRED_MS_MAX = 10_000
 
-/** The chunks that one fetch has found on this disk or at members, and that no stranger has sent to it. */
+/**
+ * Tracks the chunks that one fetch obtained from the local disk or from cluster members, rather
+ * than from an outside peer.
+ */
 export class ReusedChunks {
   readonly #keys = new Set<string>()
   readonly #offer: Offer | undefined
@@ -28,11 +38,15 @@ export class ReusedChunks {
     this.#offer = offer
   }
 
+  /** True if the fetch hasn't reused any chunks. */
   get isEmpty(): boolean {
     return this.#keys.size === 0
   }
 
-  /** Returns a session that offers what strangers send, and records all other blocks. Closing it closes the offer. */
+  /**
+   * Wraps a session so that blocks from outside peers are offered and all other blocks are recorded
+   * as reused. Closing the session also closes the offer.
+   */
   offering(session: ContentSession): ContentSession {
     const offer = this.#offer
     return {
@@ -49,7 +63,7 @@ export class ReusedChunks {
     }
   }
 
-  /** Returns `store.has`, which also records what it finds. */
+  /** Wraps `store.has` so that every chunk it finds is recorded as reused. */
   recording(store: Pick<ChunkStore, 'has'>): ChunkStore['has'] {
     return async (digests, options) => {
       const here = await store.has(digests, options)
@@ -58,7 +72,10 @@ export class ReusedChunks {
     }
   }
 
-  /** Whether strangers may already read all of them, so that offering the copy reveals nothing. */
+  /**
+   * Checks whether all reused chunks are already public, in which case offering the copy reveals
+   * nothing.
+   */
   async arePublic(
     references: Pick<References, 'arePublic'>,
     options: AbortOptions,

@@ -4,23 +4,27 @@ import { childController, DpsError, runs } from '../base/index.js'
 import { type FileChunk, formatCid, type SlabPool } from '../content/index.js'
 import { inTurn, SLAB_BYTES } from '../ingest/index.js'
 
-/** Consecutive chunks of a file, each with its place in a slab. */
+/** Consecutive chunks of a file, each with its destination in a slab. */
 export type ChunkRun = readonly (FileChunk & { into: Uint8Array })[]
 
 export interface RunSteps {
   signal: AbortSignal
-  /** Writes the bytes of each chunk to its place. Several runs are filled at once. Must not settle before its last write. */
+  /**
+   * Writes each chunk's bytes to its destination. Several runs are filled concurrently. The promise
+   * must not settle before the last write has finished.
+   */
   fill(run: ChunkRun, signal: AbortSignal): Promise<unknown>
-  /** Gets the bytes of each filled run, one after the other and in order. */
+  /** Receives the bytes of each filled run, one run at a time and in file order. */
   consume(bytes: Uint8Array, run: ChunkRun): Promise<void> | undefined
   /** Called before the slab of a run is reused, even after an error. */
   release(run: ChunkRun): void
 }
 
 /**
- * Fills as many runs at once as there are free slabs, and consumes them in order.
+ * Fetches a file's chunks in runs. Fills as many runs concurrently as there are free slabs, and
+ * consumes them in order.
  *
- * @throws the first error of a step or of `chunks`, after all steps have ended
+ * @throws the first error from a step or from `chunks`, once all steps have settled
  */
 export async function fetchInRuns(
   chunks: AsyncIterable<FileChunk>,
@@ -29,7 +33,7 @@ export async function fetchInRuns(
 ): Promise<void> {
   const controller = childController(parent)
   const { signal } = controller
-  // Not a `SerialQueue`: an error must stop everything after it.
+  // This is not a `SerialQueue`, because an error must stop all later steps.
   let inOrder: Promise<void> = Promise.resolve()
   try {
     for await (const refs of runs(chunks, SLAB_BYTES)) {
@@ -59,7 +63,10 @@ export async function fetchInRuns(
   }
 }
 
-/** Like `Promise.all`, but rejects only after all have ended, so that their buffers are free by then. */
+/**
+ * Waits for all promises like `Promise.all`, but rejects only after all of them have settled, so
+ * that their buffers are no longer in use.
+ */
 export async function allSettledOrThrow<T>(work: readonly (Promise<T> | T)[]): Promise<T[]> {
   const results = await Promise.allSettled(work)
   return results.map((result) => {
@@ -68,7 +75,10 @@ export async function allSettledOrThrow<T>(work: readonly (Promise<T> | T)[]): P
   })
 }
 
-/** Returns the error for a file whose chunks are intact, but don't add up to the SHA-256 in its manifest. */
+/**
+ * Creates the error for a file whose chunks are intact but whose overall SHA-256 hash doesn't match
+ * its manifest.
+ */
 export function wrongFileHash(cid: CID): DpsError {
   return new DpsError('DATA_LOSS', `${formatCid(cid)}: the file does not match its sha256`, {
     reason: 'WRONG_FILE_HASH',

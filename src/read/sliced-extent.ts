@@ -1,7 +1,9 @@
 /**
- * Reads an erasure coded extent: asks the holders which chunks they have, and calculates the others.
+ * Reads an erasure-coded extent: queries the holders for the chunks that they have, and
+ * reconstructs the rest.
  *
- * Each slice contains the map of all slices. So the chunks can be found as long as enough holders answer.
+ * Every slice contains the map of all slices, so the chunks can be found as long as enough holders
+ * respond.
  */
 
 import { setMaxListeners } from 'node:events'
@@ -30,19 +32,25 @@ import type { ChunkStore } from '../store/index.js'
 import { getIfIntact } from './fetch-run.js'
 import type { ContentSession, FilesNetwork } from './network.js'
 
-/** If no holder sends a byte for this long, the chunk is calculated from other chunks. */
+/**
+ * Stall timeout: if no holder sends any data for this long, the chunk is reconstructed from other
+ * chunks.
+ */
 const STALL_MS = 10_000
 const ATTEMPTS_MAX = 3
 /**
- * Limits the memory for loaded chunks. They stay in memory because the next chunks are often calculated from
- * them.
+ * Maximum size, in bytes, of the cache of loaded chunks. They are cached because subsequent chunks
+ * are often reconstructed from them.
  */
 const RECENT_BYTES_MAX = 16 * 1024 * 1024
 
-/** Chunks that are loading or were loaded last, by digest. All extents of a file share them. */
+/**
+ * A cache of the chunks that are being loaded or were recently loaded, keyed by digest. All extents
+ * of a file share it.
+ */
 export type SharedChunks = LRUCache<string, Promise<Uint8Array | undefined>>
 
-/** Creates an empty LRU cache of 16 MiB for {@link SlicedExtent.open}. */
+/** Creates an empty 16 MiB LRU cache for {@link SlicedExtent.open}. */
 export function sharedChunks(): SharedChunks {
   return new LRUCache({ maxSize: RECENT_BYTES_MAX })
 }
@@ -52,7 +60,10 @@ export interface SlicedExtentComponents {
   network: Pick<FilesNetwork, 'openSession' | 'membersWith'>
 }
 
-/** An open erasure coded extent. It reads chunks from their holders, and rebuilds missing ones from the parity. */
+/**
+ * An open erasure-coded extent. It reads chunks from their holders, and reconstructs missing ones
+ * from parity.
+ */
 export class SlicedExtent {
   /** The name of the slice from which the map was read. */
   readonly name: SliceHead['name']
@@ -62,17 +73,26 @@ export class SlicedExtent {
   readonly #components: SlicedExtentComponents
   readonly #session: ContentSession
   readonly #blocks: SliceHead['blocks']
-  /** The chunks of all stripes. */
+  /** The digests of the data and parity chunks in all stripes. */
   readonly #chunks = new Map<string, Digest>()
-  /** The connected members that have a chunk, by its digest. Chunks that none has are left out. */
+  /**
+   * The connected members that have each chunk, keyed by digest. Chunks that no member has are
+   * omitted.
+   */
   #holders = new Map<string, string[]>()
-  /** The chunks that neither this node nor a connected member has, by digest. */
+  /** The digests of the chunks that neither this node nor any connected member has. */
   #missing = new Set<string>()
-  /** The data chunks of the stripes that lack one of them, by digest. The missing one is calculated from them. */
+  /**
+   * The digests of all data chunks in stripes that are missing a data chunk. They are needed to
+   * reconstruct the missing one.
+   */
   #inDamagedStripes = new Set<string>()
   #finding: Promise<void> | undefined
   readonly #recent: SharedChunks
-  /** What each chunk counts in `#recent`. One stripe always fits, also if it is larger than the limit. */
+  /**
+   * The size that each chunk is charged in `#recent`. It is capped so that one stripe always fits,
+   * even if the stripe is larger than the limit.
+   */
   readonly #countedBytes: number
   readonly #closing = new AbortController()
 
@@ -82,7 +102,7 @@ export class SlicedExtent {
     head: SliceHead,
     recent: SharedChunks,
   ) {
-    // All chunks that are being loaded listen to it.
+    // Every chunk that is being loaded adds a listener to this signal.
     setMaxListeners(0, this.#closing.signal)
     this.#components = components
     this.#session = session
@@ -98,7 +118,10 @@ export class SlicedExtent {
     this.#countedBytes = Math.max(1, Math.min(chunkBytes, shareBytes))
   }
 
-  /** Returns undefined if no slice can be read now. Close it after use. */
+  /**
+   * Opens an extent from a local slice or from a member's. Returns undefined if no slice is
+   * currently readable. The caller must close the extent.
+   */
   static async open(
     components: SlicedExtentComponents,
     { slices }: Pick<ExtentCoding, 'slices'>,
@@ -113,7 +136,8 @@ export class SlicedExtent {
       const extent = here[i] && (await SlicedExtent.#openSlice(components, cid, source, options))
       if (extent) return extent
     }
-    // This node has no slice, or the first chunks of its slice are damaged. Asks the members.
+    // This node has no slice, or the first chunks of its slice are corrupt, so try the other
+    // members.
     const members = await network.membersWith(cids, options)
     for (const [i, cid] of cids.entries()) {
       const [from] = members[i]!
@@ -124,7 +148,10 @@ export class SlicedExtent {
     return undefined
   }
 
-  /** Returns undefined if the first chunks of the slice can't be read now. */
+  /**
+   * Opens the extent using the map in one slice. Returns undefined if the slice's first chunks are
+   * currently unreadable.
+   */
   static async #openSlice(
     components: SlicedExtentComponents,
     cid: CID,
@@ -150,27 +177,33 @@ export class SlicedExtent {
     }
   }
 
-  /** The manifests of the files in this extent. */
+  /** Returns the CIDs of the manifests of the files in this extent. */
   manifests(): CID[] {
     const chunks = [this.encoded, this.map.manifests].map(({ digest }) => digestKey(digest))
     const keys = [...this.#blocks.keys()].filter((key) => !chunks.includes(key))
     return keys.map((key) => cidOf('manifest', digestOfKey(key)))
   }
 
-  /** Whether a block belongs to this extent. It may still be unreadable. */
+  /** Checks whether a block belongs to this extent. The block may still be unreadable. */
   has(digest: Digest): boolean {
     const key = digestKey(digest)
     return this.#chunks.has(key) || this.#blocks.has(key)
   }
 
-  /** @throws NOT_FOUND if the block is not in this extent, DATA_LOSS if too few shards of its stripe are left */
+  /**
+   * Returns a block of this extent, reconstructing it from parity if no holder provides it.
+   *
+   * @throws NOT_FOUND if the block is not in this extent
+   * @throws DATA_LOSS if too few shards of its stripe remain
+   */
   async get(digest: Digest, options: AbortOptions & RequestIds): Promise<Uint8Array> {
     const load = (chunk: Pick<StripedChunk, 'digest'>) => {
       return raceSignal(this.#load(chunk.digest, options), options.signal)
     }
     for (let attempt = 1; ; attempt++) {
       try {
-        // The rest of the stripe is being loaded now. After a pause, it may have left `#recent`.
+        // Reconstruct a missing chunk without awaiting anything first. The rest of its stripe is
+        // being loaded now, and could be evicted from `#recent` during a pause.
         const isMissing = this.#missing.has(digestKey(digest))
         const bytes =
           this.#blocks.get(digestKey(digest)) ??
@@ -181,13 +214,16 @@ export class SlicedExtent {
         throw new DpsError('NOT_FOUND', `${name} is not in this extent`)
       } catch (error) {
         if (toDpsError(error).code !== 'DATA_LOSS' || attempt === ATTEMPTS_MAX) throw error
-        // Asks the holders again, because a busy one may have answered too late.
+        // Query the holders again, because a busy one may have responded too late.
         await raceSignal(this.#findChunks(options), options.signal)
       }
     }
   }
 
-  /** Like {@link get}. If possible, the bytes go from the network directly to `into`, and aren't kept. */
+  /**
+   * Reads a block into `into`, and throws the same errors as {@link get}. If possible, the data
+   * goes directly from the network into the buffer without being cached.
+   */
   async read(
     digest: Digest,
     into: Uint8Array,
@@ -203,16 +239,21 @@ export class SlicedExtent {
     return into.subarray(0, bytes.length)
   }
 
+  /** Returns the ids of the peers that have sent data for this extent. */
   peers(): string[] {
     return this.#session.peers()
   }
 
+  /** Cancels all pending loads and closes the session. */
   close(): void {
     this.#closing.abort(new DpsError('CANCELLED', 'the file was closed'))
     this.#session.close()
   }
 
-  /** Returns undefined if no holder sends the chunk. */
+  /**
+   * Loads a chunk through the shared cache. Resolves to undefined if neither this node nor any
+   * holder provides it.
+   */
   #load(digest: Digest, ids: RequestIds): Promise<Uint8Array | undefined> {
     const key = digestKey(digest)
     if (this.#missing.has(key)) return Promise.resolve(undefined)
@@ -239,7 +280,9 @@ export class SlicedExtent {
     return here ?? this.#fetchFromHolders(digest, undefined, { ...requestIdsOf(ids), signal })
   }
 
-  /** Returns undefined if no holder sends the chunk. */
+  /**
+   * Fetches a chunk from the members that have it. Returns undefined if none of them provides it.
+   */
   async #fetchFromHolders(
     digest: Digest,
     into: Uint8Array | undefined,
@@ -258,7 +301,7 @@ export class SlicedExtent {
     }
   }
 
-  /** Asks the members which chunks they have. */
+  /** Queries the members for the chunks that they have. Concurrent calls share one query. */
   #findChunks(ids: RequestIds): Promise<void> {
     this.#finding ??= this.#askMembers(ids).finally(() => {
       this.#finding = undefined

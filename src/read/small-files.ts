@@ -1,4 +1,7 @@
-/** Fast paths for the usual small file, which is one manifest with one chunk. A folder may have a million of them. */
+/**
+ * Fast paths for the typical small file, which consists of one manifest and one chunk. A folder may
+ * contain a million of them.
+ */
 import type { CID } from 'multiformats/cid'
 import { Batcher } from '../base/index.js'
 import {
@@ -16,15 +19,15 @@ import type { ContentSession } from './network.js'
 
 export interface SmallFileFetcherComponents {
   store: Pick<ChunkStore, 'put' | 'has'>
-  /** Returns a stored block, or undefined if it is missing or damaged. */
+  /** Returns a locally stored block, or undefined if it is missing or corrupt. */
   getIfIntact(digest: Digest): Promise<Uint8Array | undefined>
   session: Pick<ContentSession, 'fetch'>
   lease: Lease
 }
 
 /**
- * Fetches the small files of a folder. It stores both blocks of a file in a single write, and files that are in progress
- * at the same time share lookups and writes.
+ * Fetches the small files of a folder. Both blocks of a file are stored in a single write, and
+ * files that are fetched concurrently share lookups and writes.
  */
 export class SmallFileFetcher {
   readonly #components: SmallFileFetcherComponents
@@ -45,17 +48,20 @@ export class SmallFileFetcher {
         ),
     })
     this.#writes = new Batcher({
-      // Without the signal, so that the files that have arrived are kept when another one fails.
+      // Don't pass the signal, so that files that have already arrived are kept when another one
+      // fails.
       handle: (batch) => store.put(batch.flat(), { lease }).then(() => []),
     })
   }
 
   /**
-   * Stores a file whose CID is that of a manifest. The lease protects its blocks.
+   * Fetches and stores a file whose CID refers to a manifest. The lease protects its blocks.
    *
-   * @returns the number of content bytes that were fetched. Undefined if the file has another shape, or contradicts
-   * its entry; then only its manifest is stored, and the caller must handle it
-   * @throws INVALID_ARGUMENT if the manifest is malformed, and the errors of the session and the store
+   * @returns the number of data bytes fetched, or undefined if the file is not a single chunk or
+   *   doesn't match its directory entry. In that case only its manifest is stored, and the caller
+   *   must fetch the rest
+   * @throws INVALID_ARGUMENT if the manifest is malformed
+   * @throws the errors of the session and the store
    */
   async fetch({
     cid,
@@ -83,8 +89,8 @@ export class SmallFileFetcher {
 }
 
 /**
- * Returns the bytes of a file that is stored here as one chunk of at most `bytesMax`. Undefined for anything else, which
- * must be read with a `ContentHandle`.
+ * Returns the bytes of a file that is stored locally as a single chunk of at most `bytesMax` bytes.
+ * Returns undefined for any other file, which must be read with a `ContentHandle`.
  *
  * @throws INVALID_ARGUMENT if the manifest is malformed
  */
@@ -100,13 +106,16 @@ export async function readStoredFile(
   return bytes?.length === only.sizeBytes ? bytes : undefined
 }
 
-/** Returns the chunk of a file that has exactly one, if its digest agrees with the hash of the whole file. */
+/**
+ * Returns the only chunk of a single-chunk file, provided that its digest matches the hash of the
+ * whole file.
+ */
 function onlyChunkOf(
   cid: CID,
   bytes: Uint8Array,
 ): { digest: Digest; sizeBytes: number } | undefined {
   const manifest = decodeManifest(bytes)
-  // Refuses a manifest that is only a part of a tree.
+  // This throws for a manifest that is not the root of a tree.
   rootInfo(manifest, cid)
   if (manifest.type !== 'file-leaf' || manifest.chunks !== 1 || !manifest.root) return undefined
   const digest = manifest.digests[0]!

@@ -1,4 +1,26 @@
-/** Connects the files service to other peers: combines chunk exchange and peer discovery. */
+/**
+ * Connects the files service to other peers, by combining chunk exchange with peer discovery. This
+ * is the `FilesNetwork` of a running node.
+ *
+ * Its main responsibility is to keep private CIDs inside the cluster. Asking a peer for a CID
+ * reveals that CID, and anyone who knows a CID can read the data. For a root that is known to be
+ * private, the provider search is therefore restricted to connected members and never uses the DHT.
+ * A fetched copy is offered and announced only if its root is known not to be private.
+ *
+ * Providers are tried from cheapest to most expensive. First comes the peer that the caller
+ * specified, then the holders that the cluster's placement lists, ordered by expected response
+ * time, and only then other connected peers and the DHT. If a holder is connected, a session's
+ * first search stops at the holders, so that a normal read within the cluster needs no discovery at
+ * all.
+ *
+ * A session is built in layers. A `FetchSession` fetches blocks from peers, an `ExtentSession`
+ * around it handles segmented and erasure-coded files, and the optional `wrapSession` adds other
+ * sources such as vaults.
+ *
+ * One request often makes several calls for the same root. Sessions are therefore reference-counted
+ * and stay open briefly after their last use, so that the next call doesn't have to find the
+ * providers again.
+ */
 
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, batches, DpsError, raceSignal, toDpsError } from '../base/index.js'
@@ -31,18 +53,26 @@ import {
 import { OpenExtents } from './open-extents.js'
 import { providersOf, strangersOf } from './providers.js'
 
-/** A copy may be terabytes, so a peer gets a day to fetch it. */
+/**
+ * Timeout for a peer to fetch a seeded copy. It is a whole day, because a copy may be terabytes in
+ * size.
+ */
 const SEED_TIMEOUT_MS = 24 * 3600 * 1000
-/** An unused session stays open for this long, so that the next call of the same request can use it. */
+/**
+ * How long an unused session stays open, so that the next call of the same request can reuse it.
+ */
 export const SESSION_LINGER_MS = 2_000
-/** Members must answer within this time which contents they have. */
+/** Timeout for members to report which CIDs they have. */
 const MEMBERS_WAIT_MS = 5_000
-/** The latency that is assumed for peers that are not connected, or whose latency is not known. */
+/**
+ * The latency assumed for a connected peer whose latency is unknown. `UNREACHABLE_MS` is used for
+ * peers that are not connected.
+ */
 const UNKNOWN_MS = 1e6
 const UNREACHABLE_MS = 1e9
-/** Bytes of a typical request, for comparing peers. */
+/** Size of a typical request, in bytes, used to rank peers. */
 const REQUEST_BYTES = 1024 * 1024
-/** Number of digests that are added to the announcing queue at once. */
+/** Number of digests that are added to the announcement queue at once. */
 const ANNOUNCE_BATCH = 1024
 
 export interface SwarmNetworkComponents {
@@ -53,20 +83,27 @@ export interface SwarmNetworkComponents {
   hashes: HashPool
   reputation: Reputation
   store: Pick<ChunkStore, 'get' | 'has'>
-  /** Knows which contents are segmented or erasure coded. Without it, none is. */
+  /**
+   * Used to determine which files are segmented or erasure coded. If omitted, no file is treated as
+   * such.
+   */
   metadata?: StateReader
-  /** Returns the other nodes that must have a content because the cluster placed it there. */
+  /** Returns the other nodes on which the cluster has placed a CID. */
   holders?: (cid: CID) => Promise<readonly Provider[]>
   /**
-   * Whether the cluster has the content under a policy that announces nothing; undefined when
-   * that is not known now.
+   * Checks whether the cluster stores a CID under a policy that doesn't announce it. Resolves to
+   * undefined if that is currently unknown.
    */
   isPrivate?: (cid: CID) => Promise<boolean | undefined>
-  /** Allows peers outside of the cluster to read copies that were fetched. */
+  /** Allows peers outside of the cluster to read these fetched copies. */
   share(cids: readonly CID[]): Promise<void>
-  /** Whether a peer is a member of the cluster. */
+  /** Checks whether a peer is a member of the cluster. */
   isMember?: (peerId: string) => boolean
-  /** The blocks of unfinished fetches that the chunk server shares. @default none are shared */
+  /**
+   * The blocks of unfinished fetches that the chunk server shares.
+   *
+   * @default none are shared
+   */
   offers?: Offers
   wrapSession?: SessionWrapper
   log: Log
@@ -74,7 +111,7 @@ export interface SwarmNetworkComponents {
 
 interface KnownProviders {
   peers: readonly Provider[]
-  /** Whether this node is connected to a holder of the content. */
+  /** True if this node is connected to at least one holder of the CID. */
   isHolderConnected: boolean
 }
 
@@ -93,13 +130,22 @@ interface SharedSession {
 }
 
 export interface SwarmNetworkInit {
-  /** The CIDs to announce: `roots` are published and pinned contents, `all` adds their chunks. */
+  /**
+   * Which CIDs to announce: `roots` announces published and pinned files and folders, and `all`
+   * also announces their chunks.
+   */
   strategy: 'roots' | 'all' | 'none'
 }
 
-/** The network of a running node. It searches the providers of private contents only among the cluster's members. */
+/**
+ * The network of a running node. For private files, it searches for providers only among the
+ * cluster's members.
+ */
 export class SwarmNetwork implements FilesNetwork {
-  /** Says why the cluster can't read a content now. Set by the part that knows. */
+  /**
+   * Returns the reason why the cluster can't currently read a file. This hook is set by the
+   * component that has that information.
+   */
   whyUnreadable: (root: CID) => Promise<Unreadable | undefined> = async () => undefined
   readonly #components: SwarmNetworkComponents
   readonly #strategy: SwarmNetworkInit['strategy']
@@ -115,7 +161,7 @@ export class SwarmNetwork implements FilesNetwork {
 
   /**
    * Opens a session for the chunks of a root. One request often makes several calls (open, list,
-   * read). They share a session, and so its providers, if the next call follows soon.
+   * read), which share a session and its providers if they follow each other closely.
    */
   openSession(root: CID, options: SessionOptions): ContentSession {
     const { from, timeoutMs, requestId = '', membersOnly = false } = options
@@ -145,6 +191,10 @@ export class SwarmNetwork implements FilesNetwork {
     }
   }
 
+  /**
+   * Starts sharing the blocks of a fetch in progress. Returns undefined if `root` may be private or
+   * sharing is disabled. The caller must close the offer.
+   */
   async openOffer(root: CID): Promise<Offer | undefined> {
     return (await this.#mayShare(root)) ? this.#components.offers?.open() : undefined
   }
@@ -172,7 +222,8 @@ export class SwarmNetwork implements FilesNetwork {
       isFirst = false
       return found
     }
-    // The report describes this machine's network, which is no business of someone who only reads a file of the drive.
+    // The search report describes this machine's network, which must not be revealed to someone who
+    // is only reading a file on the drive.
     let isPublic = false
     const whyUnreadable = async () => {
       isPublic = !membersOnly && (await this.#components.isPrivate?.(root)) !== true
@@ -203,7 +254,7 @@ export class SwarmNetwork implements FilesNetwork {
     return new ExtentSession(known, root, session)
   }
 
-  /** Returns the peers that should have the content, without asking any peer. The nearest is the first. */
+  /** Returns the peers that should have a CID, nearest first, without querying any peer. */
   async #knownProviders(cid: CID, from: string | undefined): Promise<KnownProviders> {
     const { holders, host, reputation } = this.#components
     const placed = (await holders?.(cid)) ?? []
@@ -222,8 +273,8 @@ export class SwarmNetwork implements FilesNetwork {
   }
 
   /**
-   * Asks peers who has the content. Asking a peer for a CID reveals the CID, and anyone who knows
-   * a CID can read its content. So when `root` is private, only members of the cluster are asked.
+   * Searches for the peers that have a CID. Asking a peer for a CID reveals the CID, and anyone who
+   * knows a CID can read its data, so only cluster members are queried if `root` is private.
    */
   async *#findProviders(
     cid: CID,
@@ -243,6 +294,10 @@ export class SwarmNetwork implements FilesNetwork {
     yield* providersOf(cid, members, options)
   }
 
+  /**
+   * Queues the roots for announcement and tries to announce them immediately. Returns true if at
+   * least one peer received the announcement within `waitMs`.
+   */
   async announce(roots: readonly CID[], waitMs: number, signal?: AbortSignal): Promise<boolean> {
     if (this.#strategy === 'none') return false
     const { discovery, host, log } = this.#components
@@ -265,6 +320,7 @@ export class SwarmNetwork implements FilesNetwork {
     }
   }
 
+  /** Adds CIDs to the persistent announcement queue without waiting. Failures are only logged. */
   announceLater(cids: readonly CID[]): void {
     if (this.#strategy === 'none') return
     const { discovery, log } = this.#components
@@ -273,16 +329,25 @@ export class SwarmNetwork implements FilesNetwork {
       .catch((error) => log.warn({ err: error }, 'could not add to the announcing queue'))
   }
 
+  /**
+   * Shares and announces a completely fetched copy, unless it may be private or announcing is
+   * disabled.
+   */
   async announceCopy(cid: CID): Promise<void> {
     if (!(await this.#mayShare(cid))) return
     await this.#components.share([cid])
     this.announceLater([cid])
   }
 
+  /** Stops announcing these CIDs. */
   async forget(cids: readonly CID[]): Promise<void> {
     await this.#components.discovery.forget(cids)
   }
 
+  /**
+   * Asks connected peers to fetch and keep `root`, until `copies` of them have succeeded or no
+   * candidates remain. Returns one result per peer that was asked.
+   */
   async seed(root: CID, copies: number, options: AbortOptions = {}): Promise<CopyResult[]> {
     const { client, host } = this.#components
     const from = { peerId: host.peerId, addrs: host.addrs() }
@@ -294,7 +359,7 @@ export class SwarmNetwork implements FilesNetwork {
         const candidate = candidates.shift()
         if (candidate === undefined) return
         const { peerId, addr } = candidate
-        // Counted before the copy is made, so that parallel tasks never make too many.
+        // Count the copy before it exists, so that parallel tasks never create too many.
         made++
         try {
           await client.replicate(peerId, root, from, { ...options, timeoutMs: SEED_TIMEOUT_MS })
@@ -311,6 +376,10 @@ export class SwarmNetwork implements FilesNetwork {
     return results
   }
 
+  /**
+   * Returns, for each CID, the connected members that have it. With `orSilent`, members that fail
+   * to respond are included too.
+   */
   async membersWith(
     cids: readonly CID[],
     { orSilent = false, ...options }: AbortOptions & RequestIds & { orSilent?: boolean } = {},
@@ -328,6 +397,7 @@ export class SwarmNetwork implements FilesNetwork {
     return found
   }
 
+  /** Stores chunks on another member under the transaction `lease`. See `ChunkClient.store`. */
   async store(
     peerId: string,
     lease: string,
@@ -337,18 +407,31 @@ export class SwarmNetwork implements FilesNetwork {
     await this.#components.client.store(peerId, lease, chunks, options)
   }
 
+  /**
+   * Resolves once the chunks sent to another member are durable on its disk. See
+   * `ChunkClient.sync`.
+   */
   sync(peerId: string, unsynced: Unsynced, options: AbortOptions & RequestIds = {}): Promise<void> {
     return this.#components.client.sync(peerId, unsynced, options)
   }
 
+  /**
+   * Checks whether chunks may be waiting for free space on a member's disk. See
+   * `ChunkClient.isMakingRoom`.
+   */
   isMakingRoom(peerId: string): boolean {
     return this.#components.client.isMakingRoom(peerId)
   }
 
+  /** Releases a lease on another member before its transaction ends. See `ChunkClient.release`. */
   release(peerId: string, lease: string, options: AbortOptions = {}): Promise<void> {
     return this.#components.client.release(peerId, lease, options)
   }
 
+  /**
+   * Registers a listener that is called whenever a member connects. Returns a function that removes
+   * the listener.
+   */
   onMember(listener: () => void): () => void {
     const { host, isMember } = this.#components
     return host.onConnect((peerId) => {
@@ -361,8 +444,12 @@ export class SwarmNetwork implements FilesNetwork {
     return host.peers().filter(({ peerId }) => isMember?.(peerId) === true)
   }
 
+  /**
+   * Returns the providers of `cid` that are found within `timeoutMs`. Search failures just end the
+   * list early.
+   */
   async providers(cid: CID, timeoutMs: number, options: AbortOptions = {}): Promise<CopyResult[]> {
-    // Without any connected peer, the DHT would wait for the first one.
+    // Without a connected peer, the DHT lookup would wait for the first connection.
     if (this.#components.host.peers().length === 0) return []
     const deadline = AbortSignal.timeout(timeoutMs)
     const signal = options.signal ? AbortSignal.any([options.signal, deadline]) : deadline
@@ -398,8 +485,9 @@ async function* noProviders(): AsyncGenerator<Provider> {
 }
 
 /**
- * In the first search for a content, only its holders are found if one is connected. The session
- * searches again when they turn out to lack something, or are gone.
+ * Yields the known providers, followed by those that the search finds. A session's first search
+ * yields only the known providers if a holder is connected. The session searches again if they turn
+ * out to be missing data or are gone.
  */
 async function* knownFirst(
   known: Promise<KnownProviders>,
@@ -413,7 +501,10 @@ async function* knownFirst(
   for await (const provider of others) if (!sent.has(provider.peerId)) yield provider
 }
 
-/** How long a peer probably takes to send a chunk, from its latency, speed and reliability. */
+/**
+ * Estimates how many milliseconds a peer will take to send a chunk, based on its latency,
+ * throughput and reliability.
+ */
 export function expectedMs(latencyMs: number, record: PeerRecord | undefined): number {
   const { bytesPerSecond, reliability = 1 } = record ?? {}
   const sendingMs = bytesPerSecond === undefined ? 0 : (1000 * REQUEST_BYTES) / bytesPerSecond

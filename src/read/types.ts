@@ -1,4 +1,6 @@
-/** Parameters and results of the files service. Sizes are in bytes, durations in milliseconds. */
+/**
+ * Parameters and results of the files service. Sizes are in bytes, and durations in milliseconds.
+ */
 
 import type { CID } from 'multiformats/cid'
 import type { AbortOptions } from '../base/index.js'
@@ -13,12 +15,12 @@ export type FetchEvent =
   | FetchSummary
   | Notice
 
-/** Tells which files of a folder can be read already. */
+/** A progress event that indicates which files of a folder can already be read. */
 export interface FolderProgress {
   type: 'folder'
   cid: string
   sizeBytes: number
-  /** The total size of the first files that are completely stored, in the order of a depth-first listing. */
+  /** Total size of the leading files, in depth-first order, that have been stored completely. */
   storedBytes: number
 }
 
@@ -27,7 +29,9 @@ export interface FetchSummary {
   cid: string
   kind: EntryKind
   sizeBytes: number
-  /** Number of chunks of all files. A chunk that occurs several times counts each time. */
+  /**
+   * Total number of chunks in all files. A chunk that occurs several times is counted each time.
+   */
   chunks: number
   /** Number of bytes that were already on this node's disk. */
   resumedBytes: number
@@ -35,7 +39,7 @@ export interface FetchSummary {
   peers: string[]
 }
 
-/** An entry for a new directory. Its content must be stored already. */
+/** An entry for a new directory. The data that it refers to must already be stored. */
 export type NewDirectoryEntry = DirectoryEntry
 
 export interface StatResult {
@@ -43,66 +47,107 @@ export interface StatResult {
   kind: EntryKind
   sizeBytes: number
   chunks: number
-  /** Largest chunk size that the chunking uses. */
+  /** The largest chunk size that the file's chunking method uses. */
   chunkSizeBytes: number
-  /** Hexadecimal; `pending` for a composed file whose hash is not known yet; empty for a directory. */
+  /**
+   * The hex-encoded SHA-256 hash of the file. It is `pending` for a composed file whose hash is not
+   * known yet, and empty for a directory.
+   */
   sha256: string
-  /** Empty for a directory, an empty file, or the CID of a chunk. */
+  /**
+   * The method used to split the file into chunks. Empty for a directory, an empty file or a single
+   * chunk's CID.
+   */
   chunking: '' | 'fixed' | 'fastcdc' | 'composed'
-  /** This node if it has the whole content, and the providers that were found within a second. */
+  /**
+   * The nodes that have a copy: this node if it has all of the data, plus the providers that were
+   * found within a second.
+   */
   copies: CopyResult[]
-  /** The part of `sizeBytes` that is on this node's disk. */
+  /** How many of the `sizeBytes` are stored on this node's disk. */
   localBytes: number
-  /** `recursive`, or empty when it is not pinned. */
+  /** `recursive` if the CID is pinned, and empty otherwise. */
   pinned: '' | 'recursive'
-  /** Number of entries of a directory. */
+  /** Number of entries in a directory. */
   entries: number
 }
 
-/** Passed on with a request, up to the last peer that it reaches. */
+/** Options that are propagated with a request to every peer that it reaches. */
 export interface CallOptions extends AbortOptions, RequestIds, CallerOptions {
-  /** Set for calls that only read, if their caller accepts a stale answer. See `ReadOptions` of the metadata. */
+  /**
+   * Set this on a read-only call to accept a stale response. See `ReadOptions` in the metadata
+   * module.
+   */
   onStale?: (() => void) | undefined
 }
 
 export interface FetchOptions extends CallOptions {
-  /** The call fails when no peer answers for this long. @default 30_000 */
+  /**
+   * Stall timeout: the call fails if no peer responds for this long.
+   *
+   * @default 30_000
+   */
   timeoutMs?: number
-  /** Replaces `timeoutMs` when a peer that has already served the fetch falls silent. A notice says so. @default `timeoutMs` */
+  /**
+   * The timeout that applies instead of `timeoutMs` when a peer that has already served the fetch
+   * stops responding. A notice informs the user.
+   *
+   * @default `timeoutMs`
+   */
   outageTimeoutMs?: number
-  /** Largest number of entries of a folder, including all its subfolders. @default 10 million */
+  /**
+   * Maximum number of entries in a folder, including all of its subfolders.
+   *
+   * @default 10 million
+   */
   maxEntries?: number
-  /** Sends {@link FolderProgress} events, if the content is a folder. */
+  /** Emits {@link FolderProgress} events when fetching a folder. */
   reportsFolder?: boolean
   /**
-   * The root that the content belongs to. Its providers are asked for the content. @default the
-   * content itself
+   * The root that the requested CID belongs to. The data is requested from that root's providers.
+   *
+   * @default the requested CID itself
    */
   root?: CID
   /**
-   * Only members of the cluster may learn the CID. @default depends on the root's policy in the
-   * cluster
+   * Reveals the CID only to members of the cluster.
+   *
+   * @default depends on the root's policy in the cluster
    */
   membersOnly?: boolean
-  /** Uses only the other sources: vaults, and slices. @default false */
+  /**
+   * Skips peers, and uses only vaults and erasure-coded slices.
+   *
+   * @default false
+   */
   skipsPeers?: boolean
 }
 
 export interface ContentOpenOptions extends FetchOptions {
-  /** Nobody has asked for the bytes themselves, so the read doesn't keep the file from becoming cold. @default false */
+  /**
+   * Marks a read that no user asked for directly, so that it doesn't keep the file from moving to
+   * cold storage.
+   *
+   * @default false
+   */
   isBackground?: boolean
-  /** Loads nothing before the first read, which then reports what is missing. For callers that may not read. @default false */
+  /**
+   * Defers loading until the first read, which then reports any missing data. Intended for callers
+   * that might not read at all.
+   *
+   * @default false
+   */
   isLazy?: boolean
 }
 
-/** A content that this node keeps until the pin is removed or expires. */
+/** A pinned file or folder, which this node keeps until the pin is removed or expires. */
 export interface PinInfo {
   cid: CID
   name: string
   kind: EntryKind
   sizeBytes: number
-  /** Milliseconds since the epoch. */
+  /** When the pin was created, in milliseconds since the Unix epoch. */
   createdAt: number
-  /** Milliseconds since the epoch. Undefined when the pin never expires. */
+  /** When the pin expires, in milliseconds since the Unix epoch, or undefined if it never does. */
   expiresAt: number | undefined
 }

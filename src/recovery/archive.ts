@@ -1,4 +1,7 @@
-/** Exports the history, and brings it back. The contents of the files must come from nodes that still have them. */
+/**
+ * Exports the cluster's history to a file, and imports it again. An export contains only metadata,
+ * so the file data must come from nodes that still have it.
+ */
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, DpsError } from '../base/index.js'
 import { ExportedHistory, type HistoryKey } from '../chain/index.js'
@@ -31,33 +34,36 @@ export interface HistoryArchiveComponents {
   files: Pick<FilesService, 'complete'>
   references: Pick<References, 'openLease'>
   placementSync: Pick<PlacementSync, 'settled'>
-  /** Peer id of this node. */
+  /** The peer id of this node. */
   peerId: string
 }
 
 export interface ImportedHistory {
-  /** The block whose files were imported. */
+  /** The height of the history block whose files were imported. */
   height: number
   timeMs: number
   files: number
-  /** The number of entries that could not be imported, and some of the errors. */
+  /** The number of entries that could not be imported. `failures` has the first error messages. */
   failed: number
   failures: string[]
 }
 
-/** A key as people write it down. */
+/** A history key in the form that the user writes down. */
 export interface WrittenKey {
   id: string
-  /** 24 words. */
+  /** The key encoded as 24 words. */
   words: string
 }
 
 const FAILURES_MAX = 100
-/** Protects the stored chunks until the cluster has placed them here. */
+/**
+ * How long an import protects its chunks from garbage collection while it waits for the cluster to
+ * place them on this node.
+ */
 const LEASE_TTL_MS = 24 * 3600 * 1000
 const BATCH = 256
 
-/** Exports and imports the history, and manages the key with which it is encrypted. */
+/** Exports and imports the cluster's history, and manages the key that encrypts it. */
 export class HistoryArchive {
   readonly #components: HistoryArchiveComponents
 
@@ -65,18 +71,19 @@ export class HistoryArchive {
     this.#components = components
   }
 
-  /** See {@link History.export}. */
+  /** Streams the history in its export format. See {@link History.export}. */
   export(options: AbortOptions = {}): AsyncIterable<string[]> {
     return this.#components.history.export(options)
   }
 
   /**
-   * Adds the files of the last state in an exported history to the namespace. Existing entries stay.
+   * Adds the files from the last sealed state of an exported history to the namespace. Existing
+   * entries are kept.
    *
-   * @param path the exported file
-   * @param under path of the folder for the files
-   * @throws DATA_LOSS if the file is damaged, NOT_FOUND if no node has one of the contents.
-   * Then the namespace has not changed
+   * @param path the path of the export file
+   * @param under the folder that receives the files
+   * @throws DATA_LOSS if the export is corrupt, or NOT_FOUND if no node has the data of one of its
+   *   files. In both cases the namespace is unchanged.
    */
   async import(path: string, under: string, options: AbortOptions = {}): Promise<ImportedHistory> {
     namesOfPath(under)
@@ -105,7 +112,7 @@ export class HistoryArchive {
     }
   }
 
-  /** The key with which the history is encrypted. Undefined if it is not encrypted. */
+  /** Returns the key that encrypts the history, or undefined if the history is not encrypted. */
   async key(options: AbortOptions = {}): Promise<WrittenKey | undefined> {
     const { metadata, memberKeys } = this.#components
     const view = await metadata.read({ ...options, stale: true })
@@ -113,17 +120,20 @@ export class HistoryArchive {
     return key && writtenKey(key)
   }
 
-  /** See {@link MemberKeys.create}. */
+  /**
+   * Creates a key for encrypting the history, and returns it as words. See
+   * {@link MemberKeys.create}.
+   */
   async createKey(options: AbortOptions = {}): Promise<WrittenKey> {
     const { metadata, memberKeys } = this.#components
     return writtenKey(await memberKeys.create(metadata, options))
   }
 
   /**
-   * Gives this node a key, to read an encrypted file of another cluster.
+   * Stores a key on this node, so that it can read an encrypted export from another cluster.
    *
    * @param words the 24 words of the key
-   * @throws INVALID_ARGUMENT if they are not a key
+   * @throws INVALID_ARGUMENT if the words don't encode a valid key
    */
   async addKey(words: string, { signal }: AbortOptions = {}): Promise<WrittenKey> {
     const key = keyOfWords(words)
@@ -132,7 +142,7 @@ export class HistoryArchive {
     return writtenKey(key)
   }
 
-  /** See `Cluster.rebuild`. */
+  /** Rebuilds the cluster from the export file at `path`. See `Cluster.rebuild`. */
   async rebuild(path: string, options: AbortOptions = {}): Promise<RebuildOutcome> {
     const { cluster, memberKeys } = this.#components
     const exported = await ExportedHistory.open(path, memberKeys.keys)
@@ -143,7 +153,10 @@ export class HistoryArchive {
     }
   }
 
-  /** Stores the contents of a state on this node, and keeps them until `use` has ended. */
+  /**
+   * Fetches the data of all files in a state to this node, and protects it from garbage collection
+   * while `use` runs.
+   */
   async #withContents(
     exported: ExportedHistory,
     { root }: { root: string },

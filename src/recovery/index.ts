@@ -1,8 +1,9 @@
 /**
- * Gets files back without the cluster that had them: from the disks of dead nodes, a vault, or an export.
+ * Recovers files without the cluster that stored them: from the disks of dead nodes, from a vault,
+ * or from an exported history.
  *
- * Goals: everything is verified, and what is missing is named.
- * Non-goals: repairs in a running cluster (healing).
+ * Goals: all recovered data is verified, and anything missing is reported.
+ * Non-goals: repairs in a running cluster, which are the job of the healing module.
  */
 export { HistoryArchive } from './archive.js'
 export type { FilePiece, ReadPlan } from './read-plan.js'

@@ -1,4 +1,7 @@
-/** Reads the chunks of many files in the order that suits their source. A large plan goes to the disk, so it may have any size. */
+/**
+ * Reads the chunks of many files in the order that is most efficient for their source. A large plan
+ * spills to disk, so its size is not limited by memory.
+ */
 import type { FileHandle } from 'node:fs/promises'
 import { type AbortOptions, readAhead, toDpsError } from '../base/index.js'
 import {
@@ -13,25 +16,41 @@ import type { SizedContent } from '../metadata/index.js'
 import { type ScratchTable, sortable } from '../vault/index.js'
 import type { MissingParts, SavedBlocks } from './saved-blocks.js'
 
-/** Verified bytes of a file, which are valid until the next piece is asked for, or its end. At the end, `missing` is undefined if the file is complete. */
+/**
+ * A verified piece of a file, or a marker for the end of the file. The bytes are valid only until
+ * the next piece is requested. In an end marker, `missing` is undefined if the file is complete.
+ */
 export type FilePiece<File> = { file: File; number: number } & (
   | { bytes: Uint8Array; offset: number }
   | { bytes?: undefined; missing: MissingParts | undefined }
 )
 
-/** A chunk of the file with this number, or without a digest its end. `unlistedBytes` is negative if the chunks are too long. */
+/**
+ * One step of a plan: a chunk of the file with this number or, if there is no digest, the end of
+ * that file. `unlistedBytes` is the part of the file's size that no chunk covers. It is negative if
+ * the chunks add up to more than that size.
+ */
 type Step =
   | (FileChunk & { number: number })
   | { number: number; digest?: undefined; unlistedBytes: number | undefined }
 
 const EMPTY = cidOf('chunk', sha256(new Uint8Array()))
 const AHEAD_BYTES = 8 * 2 ** 20
-/** What a read costs, as bytes. It limits the number of tiny chunks that are ahead. */
+/**
+ * The fixed cost of one read, expressed in bytes. It limits how many tiny chunks are read ahead.
+ */
 const STEP_BYTES = 64 * 1024
-/** A source without an order gains nothing from a long plan, and a dying disk should give its bytes early. */
+/**
+ * Maximum number of files in a plan if the source has no preferred read order. A longer plan would
+ * gain nothing, and a failing disk should be read as early as possible.
+ */
 const UNORDERED_FILES_MAX = 1000
 
-/** Add files, and then read once. Methods throw the errors of the source, except those for lost blocks. */
+/**
+ * Collects the chunks of many files, and then reads them in one pass. Call {@link add} for each
+ * file, and then {@link read} once. Methods rethrow the source's errors, except those for lost
+ * blocks.
+ */
 export class ReadPlan<File> {
   readonly #blocks: SavedBlocks
   readonly #files: ScratchTable<SizedContent & { file: File }>
@@ -43,17 +62,19 @@ export class ReadPlan<File> {
     this.#steps = blocks.scratch.table()
   }
 
-  /** True if it is better to read now, and to begin another plan. */
+  /** True if the caller should read this plan now, and start a new one for the remaining files. */
   get isFull(): boolean {
     return this.#blocks.order === undefined && this.#files.size >= UNORDERED_FILES_MAX
   }
 
   /**
-   * Reads the manifests of a file, and notes its chunks.
+   * Reads the manifests of a file, and adds its chunks to the plan.
    *
-   * @param file anything that a {@link ScratchTable} keeps
-   * @param options.written what an interrupted attempt has written. Chunks that are right there are left out
-   * @returns the bytes of those chunks
+   * @param file identifies the file to the caller. It can be any value that a {@link ScratchTable}
+   *   can store.
+   * @param options.written the output of an interrupted attempt. Chunks that are already correct in
+   *   it are skipped.
+   * @returns the total size of the skipped chunks, in bytes
    */
   async add(
     file: File,
@@ -68,7 +89,8 @@ export class ReadPlan<File> {
     let unlistedBytes: number | undefined = sizeBytes
     let writtenBytes = 0
     let lastPlace = ''
-    // Saves a read of a file that is one chunk. Its size is checked when that is read, but an empty one never is.
+    // Passing the size avoids reading a single-chunk file here. The size is verified later when the
+    // chunk is read, but that never happens for an empty file.
     const known = sizeBytes > 0 || cid.equals(EMPTY) ? { rawSizeBytes: sizeBytes } : {}
     try {
       for await (const chunk of fileChunks(cid, load, known)) {
@@ -92,7 +114,10 @@ export class ReadPlan<File> {
     return writtenBytes
   }
 
-  /** The chunks of different files are mixed, but the end of each file follows all of its chunks. Lost chunks are left out. */
+  /**
+   * Yields the pieces of all files in the plan. Chunks of different files may be interleaved, but
+   * each file's end marker comes after all of its chunks. Lost chunks are skipped.
+   */
   async *read({ signal }: AbortOptions = {}): AsyncGenerator<FilePiece<File>> {
     const lostBytes = new Map<number, number>()
     let last: { number: number; planned: SizedContent & { file: File } } | undefined
@@ -115,7 +140,10 @@ export class ReadPlan<File> {
     await this.#steps.drop()
   }
 
-  /** Loads chunks one by one if the source has no order, or has not got them in it. */
+  /**
+   * Yields each step with its bytes. Chunks are loaded individually if the source has no preferred
+   * order, or if its ordered read didn't return them.
+   */
   async *#loaded(): AsyncGenerator<[Step, Uint8Array | undefined]> {
     const blocks = this.#blocks
     const sessions = new Map<number, ReturnType<SavedBlocks['open']>>()
@@ -147,14 +175,14 @@ export class ReadPlan<File> {
   }
 }
 
-/** Whether a local file has the bytes of this chunk at its place. */
+/** Checks whether a local file contains this chunk at the chunk's offset. */
 export async function hasChunk(file: FileHandle, chunk: FileChunk): Promise<boolean> {
   const bytes = Buffer.allocUnsafe(chunk.sizeBytes)
   const { bytesRead } = await file.read(bytes, 0, bytes.length, chunk.offset)
   return bytesRead === bytes.length && Buffer.compare(sha256(bytes), chunk.digest) === 0
 }
 
-/** Throws every error except those for a block that is lost. */
+/** Ignores the error for a lost block (NOT_FOUND or DATA_LOSS), and rethrows any other error. */
 export function unlessLost(error: unknown): undefined {
   const { code } = toDpsError(error)
   if (code !== 'NOT_FOUND' && code !== 'DATA_LOSS') throw error

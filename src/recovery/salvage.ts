@@ -1,4 +1,7 @@
-/** Reads the files of a cluster from the disks of nodes that don't run, without writing to these disks. */
+/**
+ * Reads a cluster's files from the disks of nodes that are not running, without writing to those
+ * disks.
+ */
 
 import { mkdir, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -29,39 +32,48 @@ import { SavedChunks } from './saved-chunks.js'
 import { namesIn, SavedFiles } from './saved-files.js'
 
 export interface SalvageInit {
-  /** Data directories, or single disks of nodes. */
+  /** The data directories of the nodes, or individual disks of theirs. */
   directories: readonly string[]
-  /** An empty folder for what the databases write. The caller removes it after {@link Salvage.close}. */
+  /**
+   * An empty folder for the temporary files of the databases. The caller removes it after
+   * {@link Salvage.close}.
+   */
   scratch: string
 }
 
 interface Opened {
-  /** Closes what was opened, in reverse order. */
+  /** Functions that close the opened resources. They are called in reverse order. */
   closers: (() => Promise<void>)[]
   disks: Awaited<ReturnType<typeof openSavedDisk>>[]
   metadata: (SavedMetadata & { directory: string })[]
-  /** Parts of the directories that can't be read, and why. */
+  /** One message for each part of the directories that can't be read. */
   problems: string[]
-  /** Other disks of the nodes, as they were mounted. */
+  /** The other disks that the nodes used, with the paths at which they were mounted. */
   others: { id: string; path: string }[]
 }
 
-/** The state that lists the files, and the directory that it is from. */
+/** The saved state that provides the file names, and the directory that it was read from. */
 type Names = SavedState & { source: string }
 
-/** The files of a cluster, read from the disks of nodes that don't run. The caller must close it. */
+/**
+ * Gives read access to a cluster's files on the disks of nodes that are not running. The caller
+ * must close it.
+ */
 export class Salvage {
-  /** Parts of the directories that can't be read, and why. */
+  /** One message for each part of the directories that can't be read. */
   readonly problems: readonly string[]
-  /** Why files may be missing from {@link files} altogether. Empty if all names are known. */
+  /**
+   * The reasons why {@link files} may not list some files at all. Empty if all file names are
+   * known.
+   */
   readonly losses: readonly string[]
-  /** The directory with the metadata that is used. */
+  /** The directory from which the metadata was read. */
   readonly source: string
   readonly files: SavedFiles
   readonly #view: View
   readonly #chunks: SavedChunks
   readonly #openExtents: OpenExtents
-  /** The nodes whose directories were given. */
+  /** The peer ids of the nodes whose directories were passed in. */
   readonly #given: ReadonlySet<string>
   readonly #closers: Opened['closers']
 
@@ -88,10 +100,11 @@ export class Salvage {
   }
 
   /**
-   * Opens all disks, and the newest metadata that can be read.
+   * Opens all disks, and the newest readable metadata.
    *
-   * @throws FAILED_PRECONDITION if a directory is in use or has another format, or if none of them has metadata;
-   * INVALID_ARGUMENT if one is neither a data directory nor a disk
+   * @throws FAILED_PRECONDITION if a directory is in use or has a different format, or if no
+   *   directory contains metadata
+   * @throws INVALID_ARGUMENT if a directory is neither a data directory nor a disk
    */
   static async open({ directories, scratch }: SalvageInit): Promise<Salvage> {
     const opened: Opened = { closers: [], disks: [], metadata: [], problems: [], others: [] }
@@ -132,25 +145,35 @@ export class Salvage {
     }
   }
 
-  /** The names of the other nodes that had the file. */
+  /**
+   * Returns the names of the nodes that stored the file, other than those whose directories were
+   * passed in.
+   */
   #otherHolders(fileId: FileId): string[] {
     const others = holdersOf(this.#view, fileId).filter((peerId) => !this.#given.has(peerId))
     return [...new Set(others.map((peerId) => readNode(this.#view, peerId)?.name || peerId))]
   }
 
-  /** Calculates the lost chunks of erasure coded files. */
+  /**
+   * Opens a fetch session that reconstructs the lost chunks of erasure-coded files from the
+   * remaining shards.
+   */
   #sessionOf(cid: CID): ContentSession {
     const metadata = { read: async () => this.#view }
     const sources = { store: this.#chunks, network: NO_PEERS, openExtents: this.#openExtents }
     return new ExtentSession({ metadata, ...sources, isConnected: () => false }, cid, NO_SESSION)
   }
 
+  /** Closes all disks and databases. The scratch folder can be removed afterwards. */
   async close(): Promise<void> {
     await closeAll(this.#closers)
   }
 }
 
-/** Opens the newest state that is complete. Without one, it returns the newest that can be read in part. */
+/**
+ * Opens the newest complete state. If no state is complete, it returns the newest one that is
+ * partly readable.
+ */
 async function openNames({ metadata, problems, closers }: Opened): Promise<Names | undefined> {
   metadata.sort((a, b) => b.last.term - a.last.term || b.last.index - a.last.index)
   let partial: Names | undefined
@@ -204,7 +227,7 @@ async function openDirectory(path: string, scratch: string, opened: Opened): Pro
   }
   const diskPath = names.includes('chunks') ? path : disk
   await mkdir(scratch, { recursive: true })
-  // A node may have its chunks only on other disks.
+  // A node may keep all of its chunks on other disks.
   if (diskPath === path || names.includes('disk')) {
     const store = await openSavedDisk(diskPath, join(scratch, 'disk')).catch(problem)
     if (store !== undefined) {
@@ -220,7 +243,8 @@ async function openDirectory(path: string, scratch: string, opened: Opened): Pro
 
 async function closeAll(closers: Opened['closers']): Promise<void> {
   for (let close = closers.pop(); close !== undefined; close = closers.pop()) {
-    // Only the copies in the scratch folder are open for writing, and nobody needs them any more.
+    // Errors can be ignored, because only the temporary copies in the scratch folder are open for
+    // writing.
     await close().catch(() => {})
   }
 }

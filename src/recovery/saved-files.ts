@@ -21,14 +21,16 @@ export interface SavedEntry
   attributes: Pick<EntryInfo['attributes'], 'mode' | 'mtimeNs'>
 }
 
-/** The folder tree of saved files. The methods of {@link SavedFiles} describe its contract. */
+/**
+ * The directory tree of the recovered files. Its methods behave like those of {@link SavedFiles}.
+ */
 export interface SavedNames {
   sizeBytes(): number
   stat(path: string): SavedEntry
   entries(directoryId: DirectoryId, options: AbortOptions): AsyncIterable<SavedEntry>
 }
 
-/** Returns the folder tree of a cluster's state. */
+/** Returns the directory tree that a cluster's state describes. */
 export function namesIn(view: View): SavedNames {
   return {
     sizeBytes: () => namespaceTotals(view).sizeBytes,
@@ -39,11 +41,14 @@ export function namesIn(view: View): SavedNames {
   }
 }
 
-/** A read-only namespace with the contents of its files, from salvaged disks or a vault snapshot. */
+/** A read-only view of recovered files and their data, from salvaged disks or a vault snapshot. */
 export class SavedFiles {
   readonly #names: SavedNames
   readonly #blocks: SavedBlocks
-  /** The folders and buckets whose files are listed, although their contents were left out on purpose. */
+  /**
+   * The folders and buckets whose files are listed, but whose data was deliberately excluded from
+   * the backup.
+   */
   readonly excludedPaths: readonly string[]
 
   constructor(names: SavedNames, blocks: SavedBlocks, excludedPaths: readonly string[] = []) {
@@ -52,34 +57,43 @@ export class SavedFiles {
     this.#blocks = blocks
   }
 
-  /** The size of all different contents. */
+  /** The total size of the files, in bytes. Identical files are counted once. */
   get sizeBytes(): number {
     return this.#names.sizeBytes()
   }
 
   /**
-   * @param path in the cluster, like `/photos/a.jpg`
-   * @throws NOT_FOUND if it doesn't exist
+   * Returns the file, folder or symlink at a path.
+   *
+   * @param path a path in the cluster, such as `/photos/a.jpg`
+   * @throws NOT_FOUND if the path doesn't exist
    */
   stat(path: string): SavedEntry {
     return this.#names.stat(path)
   }
 
+  /** Yields the files, subfolders and symlinks directly inside a folder. */
   async *entries(directoryId: DirectoryId, options: AbortOptions = {}): AsyncGenerator<SavedEntry> {
     yield* this.#names.entries(directoryId, options)
   }
 
-  /** Begins a plan for reading the contents of files. */
+  /** Creates an empty plan for reading the data of many files. */
   plan<File>(): ReadPlan<File> {
     return new ReadPlan(this.#blocks)
   }
 
-  /** For what the caller must remember about each file. */
+  /**
+   * Creates a temporary table, backed by disk, in which the caller can keep its own data about each
+   * file.
+   */
   table<T>(): ScratchTable<T> {
     return this.#blocks.scratch.table()
   }
 
-  /** Whether a local file of the right size has the bytes of this content. Compares it with the manifests' digests. */
+  /**
+   * Checks whether a local file has the same bytes as the file `fileId`, by comparing it with the
+   * chunk digests in the manifests. The caller must already have compared the sizes.
+   */
   async isIn(fileId: FileId, file: FileHandle, { signal }: AbortOptions): Promise<boolean> {
     const cid = cidOfBytes(fileId)
     const { load, close } = this.#blocks.open(cid)

@@ -7,9 +7,10 @@ import type { SavedBlocks } from './saved-blocks.js'
 import { namesIn, SavedFiles } from './saved-files.js'
 
 /**
- * The files of a snapshot in a vault.
+ * Opens the files of a vault snapshot for reading.
  *
- * @throws DATA_LOSS if the root of its names is lost, and the errors of the vault's store
+ * @throws DATA_LOSS if the root page of the snapshot's metadata is lost, and any error from the
+ *   vault's store
  */
 export async function snapshotFiles(
   vault: UnlockedVault,
@@ -22,7 +23,7 @@ export async function snapshotFiles(
 }
 
 /**
- * Returns the blobs of a vault as the source of saved files.
+ * Wraps a vault as a source of recovered file data.
  *
  * @param missing the CIDs of the files that were never backed up
  */
@@ -31,7 +32,10 @@ export function vaultBlocks(
   missing: ReadonlySet<string>,
   { threads, ...options }: AbortOptions & { threads?: RunThreads | undefined },
 ): SavedBlocks {
-  /** The words of the store, by the CID of the file. One archived pack must not stop a restore. */
+  /**
+   * The store's error message for each file that it refused to send, keyed by CID. A refusal is
+   * treated as a lost block, because one archived pack must not abort the whole restore.
+   */
   const refusals = new Map<string, string>()
   const load = (root: CID, cid: CID) =>
     vault.read(digestOf(cid), { ...options, keeps: true }).catch((cause) => {

@@ -1,6 +1,7 @@
 /**
- * Finds the cold files in a vault that no snapshot lists. A file can move to the cold tier before its first backup, so
- * after a rollback or the loss of the cluster, only a catalog remembers it: by its CID, without a name.
+ * Finds the cold files in a vault that no snapshot lists. A file can move to the cold tier before
+ * its first backup. After a rollback or the loss of the cluster, such a file is recorded only in a
+ * catalog, which has its CID but not its name.
  */
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, newerData, yieldEvery } from '../base/index.js'
@@ -27,7 +28,7 @@ import type { SavedBlocks } from './saved-blocks.js'
 import { type SavedEntry, SavedFiles } from './saved-files.js'
 import { vaultBlocks } from './snapshot-files.js'
 
-/** Ends the name of a content that may be only a segment of a file. */
+/** The suffix for the name of a recovered file that may be only a segment of a larger file. */
 export const PART_SUFFIX = '.part'
 
 /** The largest size that `sortable` can encode. */
@@ -35,30 +36,35 @@ const RANKED_BYTES_MAX = 36 ** 9 - 1
 const TURN_LOOKUPS = 256
 
 export interface UnnamedFiles {
-  /** A single folder in which each content is named by its CID. */
+  /** A single folder in which each file is named after its CID. */
   files: SavedFiles
   /** The number of entries whose names end with {@link PART_SUFFIX}. */
   parts: number
-  /** The number of contents that are left out because their root block is missing or corrupt. */
+  /** The number of files that were skipped because their root block is missing or corrupt. */
   unreadable: number
-  /** True if a catalog or one of its lists can't be read, so that more such files may exist. */
+  /**
+   * True if a catalog or one of its hold lists can't be read, in which case more unnamed files may
+   * exist.
+   */
   hasUnreadableLists: boolean
 }
 
 interface Candidate extends SizedContent {
   /**
-   * True for a known part of an upload, and for a composed content. The latter is a segment, or a whole file that was
-   * edited in place or uploaded in parts: the format doesn't distinguish them.
+   * True if the object may be only part of a file. That applies to a known part of an upload, and
+   * to a composed object, which can be either a segment or a whole file that was edited in place or
+   * uploaded in parts. The format doesn't distinguish those two cases.
    */
   mayBePart: boolean
 }
 
 /**
- * Returns the contents that the vault's catalogs hold and no readable snapshot lists. It leaves out segments and parts
- * whose chunks are all in a listed file or in a larger result, because those would only duplicate bytes. Its lists are
- * in scratch tables, so the memory doesn't grow with the number of files.
+ * Returns the files that the vault's catalogs hold but no readable snapshot lists. Segments and
+ * upload parts are omitted if all of their chunks are in a listed file or in a larger result,
+ * because they would only duplicate data. The working lists are kept in scratch tables, so memory
+ * use doesn't grow with the number of files.
  *
- * @throws the errors of the vault's store. Corrupt objects are reported in the result instead
+ * @throws any error from the vault's store. Corrupt objects are reported in the result instead.
  */
 export async function findUnnamedFiles(
   vault: UnlockedVault,
@@ -111,8 +117,9 @@ export async function findUnnamedFiles(
 }
 
 /**
- * Returns what the snapshots list, keyed by CID: the files that a restore can save, and the parts of unfinished uploads,
- * which it skips. Files whose names are lost are in neither table.
+ * Returns two tables, keyed by CID, of what the snapshots list: the files that a restore can save,
+ * and the parts of unfinished uploads, which a restore skips. Files whose names are lost are in
+ * neither table.
  */
 async function listedFiles(vault: UnlockedVault, options: AbortOptions) {
   const { scratch } = vault.repository.index
@@ -137,7 +144,10 @@ async function listedFiles(vault: UnlockedVault, options: AbortOptions) {
   return { named, uploadParts }
 }
 
-/** Describes a content from its root block. Returns undefined if that is lost. */
+/**
+ * Determines an object's size, and whether it may be part of a file, from its root block. Returns
+ * undefined if that block is lost.
+ */
 async function examine(
   { repository }: UnlockedVault,
   blocks: SavedBlocks,
@@ -154,7 +164,10 @@ async function examine(
   return { fileId, sizeBytes, mayBePart: type === 'composed' }
 }
 
-/** Sorts by descending size, so that a file precedes its segments and parts. */
+/**
+ * Returns a sort key that orders candidates by descending size, so that a file precedes its
+ * segments and parts.
+ */
 function rankOf({ mayBePart, sizeBytes }: Candidate): string {
   return `${sortable(Math.max(0, RANKED_BYTES_MAX - sizeBytes))}${Number(mayBePart)}`
 }
@@ -176,7 +189,10 @@ class CoveredChunks {
     this.#chunks = blocks.scratch.table()
   }
 
-  /** Adds the chunks of a content, reading only its manifests. Returns false if all of them are known to be covered already. */
+  /**
+   * Adds the chunks of a file to the set, reading only its manifests. Returns false if all of them
+   * were already in the set.
+   */
   async add(fileId: FileId): Promise<boolean> {
     const root = cidOfBytes(fileId)
     const { load } = this.#blocks.open(root)

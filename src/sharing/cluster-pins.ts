@@ -1,6 +1,6 @@
 /**
- * Pins that belong to the cluster. It places such a file or folder on its nodes with a policy, and heals it, as if it
- * were at a path.
+ * Pins that belong to the cluster rather than to one node. The cluster places a pinned file or
+ * folder on its nodes according to a policy and heals it, just like a file that has a path.
  */
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, DpsError } from '../base/index.js'
@@ -46,7 +46,7 @@ export interface ClusterPinInfo extends PinInfo {
   policy: string
 }
 
-/** Adds, removes and lists the pins of the whole cluster. */
+/** Adds, removes and lists cluster-wide pins. */
 export class ClusterPins {
   readonly #components: ClusterPinsComponents
 
@@ -55,11 +55,11 @@ export class ClusterPins {
   }
 
   /**
-   * Fetches a content and pins it for the cluster. This replaces a pin of this node. If it fails, the pins stay as they
-   * were.
+   * Fetches a file or folder and pins it for the whole cluster, replacing any pin that this node
+   * has for it. On failure, the existing pins are left unchanged.
    *
-   * @throws NOT_FOUND if there is no such policy, or if no peer has the content; FAILED_PRECONDITION for a folder
-   * with an erasure code
+   * @throws NOT_FOUND if the policy doesn't exist, or if no peer has the content
+   * @throws FAILED_PRECONDITION if the CID is a folder and the policy uses erasure coding
    */
   async *add(
     cid: CID,
@@ -71,7 +71,7 @@ export class ClusterPins {
     const wanted = copiesOfPut(await metadata.read({ signal }), policy)
     const wasPinned = (await references.pinOf(cid)) !== undefined
     let summary: FetchSummary | undefined
-    // While this node pins the content, its chunks can't be freed.
+    // Pin the content on this node first, so that its chunks can't be garbage collected.
     for await (const event of files.pinAdd(cid, options, call)) {
       if (event.type === 'summary') summary = event
       else if (!wasPinned || event.type === 'progress') yield event
@@ -90,7 +90,11 @@ export class ClusterPins {
     yield summary
   }
 
-  /** @returns how many nodes have the content now */
+  /**
+   * Stores the content on the nodes that the policy requires and commits the cluster pin.
+   *
+   * @returns the number of online nodes that now have the content
+   */
   async #place(
     cid: CID,
     { kind, sizeBytes }: FetchSummary,
@@ -102,7 +106,8 @@ export class ClusterPins {
     const before = await metadata.read({ signal })
     const isFolder = kind === 'directory'
     if (isFolder && policyOf(before, policy).needed > 1) throw uncodedFolder(cid, policy)
-    // A pin is public.
+    // Pinned content is public, and swarm peers fetch a file from a single provider. Each holder
+    // must therefore have the whole file, unless it is erasure coded.
     const isWhole = wanted.code === undefined
     const write = await writes.begin({ wanted: { ...wanted, isWhole }, caller, signal })
     const copiesOnline = (view: View) => {
@@ -117,21 +122,26 @@ export class ClusterPins {
     } finally {
       write.close()
     }
-    // After this, the pin of this node is not needed any more.
+    // Once the placement has settled, this node's own pin is no longer needed.
     await placementSync.settled({ signal })
     return copiesOnline(await metadata.read({ signal }))
   }
 
-  /** @returns whether the cluster had pinned the content */
+  /**
+   * Removes the cluster's pin for a CID.
+   *
+   * @returns whether the cluster had pinned it
+   */
   async remove(cid: CID, options: AbortOptions = {}): Promise<boolean> {
     const { metadata } = this.#components
-    // A node without a cluster that answers can still remove its own pins.
+    // Use a stale read, so that a node that can't reach its cluster can still remove its own pins.
     const view = await metadata.read({ ...options, stale: true })
     if (clusterPinOf(view, cid.bytes) === undefined) return false
     const command = { type: 'unpinContent' as const, fileId: cid.bytes }
     return (await metadata.execute(command, options)).wasPinned
   }
 
+  /** Yields all cluster pins. It reads the local replica, so the latest changes may be missing. */
   async *list(options: AbortOptions = {}): AsyncGenerator<ClusterPinInfo> {
     const view = await this.#components.metadata.read({ ...options, stale: true })
     for await (const { fileId, isFolder, pinnedAtMs, ...pin } of clusterPins(view, options)) {
@@ -140,7 +150,10 @@ export class ClusterPins {
     }
   }
 
-  /** The policy with which the cluster keeps a pinned content. Undefined if the cluster hasn't pinned it. */
+  /**
+   * Returns the name of the policy that the cluster uses for a pinned CID, or undefined if the
+   * cluster has not pinned it.
+   */
   async policyOf(cid: CID, options: AbortOptions = {}): Promise<string | undefined> {
     const view = await this.#components.metadata.read({ ...options, stale: true })
     return clusterPinOf(view, cid.bytes)?.policy

@@ -1,8 +1,9 @@
 /**
- * Shares contents by their CIDs: publish, get, pins, IPFS.
+ * Shares files and folders by CID: publishing, fetching, pinning and IPFS interoperability.
  *
- * Goals: an `added` event means that the data is durable. Only what is public is announced.
- * Non-goals: paths (drive), deciding what is garbage (healing).
+ * Goals: an `added` event means that the data is durable. Only public content is announced.
+ *
+ * Non-goals: paths (see drive), deciding what is garbage (see healing).
  *
  * @example
  * for await (const event of files.publishPaths([{ path: '/data', dev: '', ino: '' }], {})) …

@@ -13,14 +13,21 @@ import { Publisher } from './publish.js'
 
 const SLABS = 8
 
-/** Yields the events of a publish, with the CIDs, but stores nothing. Call `close` to stop its threads. */
+/**
+ * Runs a publish that yields the usual events and CIDs but stores nothing. Call `close` to stop its
+ * hashing threads.
+ */
 export class OnlyHash {
   readonly #hashes = new HashPool()
   readonly #slabs = new SlabPool({ slabBytes: SLAB_BYTES, slabs: SLABS })
   readonly #running = new RunningOperations()
   readonly #publisher: Publisher
 
-  /** @param onManifest gets every manifest. It must copy the bytes to keep them */
+  /**
+   * Creates a hash-only publisher.
+   *
+   * @param onManifest called with every manifest. It must copy the bytes if it keeps them
+   */
   constructor(onManifest?: (block: ManifestBlock) => void) {
     this.#publisher = new Publisher({
       onManifest,
@@ -34,6 +41,7 @@ export class OnlyHash {
     })
   }
 
+  /** Hashes local files and folders, and yields the events that publishing them would produce. */
   paths(
     sources: readonly PublishSource[],
     options: PublishOptions & { recursive?: boolean },
@@ -42,6 +50,7 @@ export class OnlyHash {
     return this.#publisher.paths(sources, { ...options, onlyHash: true }, signal)
   }
 
+  /** Hashes a stream as one file, and yields the events that publishing it would produce. */
   stream(
     source: AsyncIterable<Uint8Array>,
     options: PublishOptions,
@@ -50,6 +59,7 @@ export class OnlyHash {
     return this.#publisher.stream(source, { ...options, onlyHash: true }, signal)
   }
 
+  /** Cancels running operations, then releases the buffers and stops the hashing threads. */
   async close(): Promise<void> {
     await this.#running.stop()
     this.#slabs.close()

@@ -1,26 +1,28 @@
-/** Announces, at the start of a node, contents that became public while no node was running. */
+/** Announces, at startup, the content that became public while the node was not running. */
 
 import { batches, delay, PacedWorker, systemTime } from '../base/index.js'
 import type { Discovery } from '../network/index.js'
 import type { Log } from '../observability/index.js'
 import type { References } from '../store/index.js'
 
-// Each batch is one write to the announcing queue.
+// Number of roots per batch. Each batch is one write to the announcement queue.
 const ROOTS_PER_BATCH = 256
-/** After each batch. Announcing takes much longer anyway. */
+/**
+ * Pause after each batch. It delays nothing, because announcing takes much longer than queueing.
+ */
 const PAUSE_MS = 100
 const RETRY_MS = 60_000
 
 export interface PinAnnouncerComponents {
   references: Pick<References, 'announcedRoots'>
-  /** Contents that are in the queue already keep their place. */
+  /** The announcement queue. CIDs that are already queued keep their position. */
   discovery: Pick<Discovery, 'provideLater'>
   log: Log
 }
 
 /**
- * Returns the worker that queues all public kept roots for announcement, once. It runs in the background, because a
- * hundred thousand pins must not delay the start.
+ * Creates a worker that runs once and queues every public root that this node keeps for
+ * announcement. It runs in the background, because a hundred thousand pins must not delay startup.
  */
 export function pinAnnouncer({ references, discovery, log }: PinAnnouncerComponents): PacedWorker {
   const announceAll = async (signal: AbortSignal) => {

@@ -1,7 +1,7 @@
 /**
- * The state of one running publish. A root is reported as `added` when it is durable and pinned.
- * The files in a folder are reported together with their root, because before that the collector
- * could free them.
+ * The state of one running publish. A root is reported as `added` once it is durable and pinned.
+ * The files in a folder are reported together with their root, because until then the garbage
+ * collector could free them.
  */
 
 import type { CID } from 'multiformats/cid'
@@ -40,15 +40,18 @@ import { type FilesNetwork, longerPinNotice, type NewDirectoryEntry } from '../r
 import type { ChunkStore, Lease, References } from '../store/index.js'
 
 /**
- * A publish waits this long for its announcement. After that, the queue continues in the
- * background.
+ * How long a publish waits for its roots to be announced. After that, the announcement queue
+ * continues in the background.
  */
 const ANNOUNCE_WAIT_MS = 10_000
-/** The files in a folder are announced after the publish, which is faster then. With more than this, it begins earlier. */
+/**
+ * Maximum number of file announcements to defer. The files in a folder are normally announced after
+ * the publish, which makes it faster; beyond this many, announcing starts earlier.
+ */
 const UNANNOUNCED_MAX = 20_000
 
 type Item = { cid: CID; kind: EntryKind; sizeBytes: number; chunks: number; newBytes: number }
-/** An entry of a directory. A symlink has no item. */
+/** A directory entry and its stored item. A symlink has no item. */
 type Child = { entry: DirectoryEntry; item?: Item }
 export type Push = EventQueue<PublishEvent>['push']
 
@@ -58,9 +61,12 @@ export interface PublishRunComponents {
   known: Pick<KnownFiles, 'find' | 'add' | 'flush'>
   hashes: HashPool
   slabs: SlabPool
-  /** Without a running node, it announces nothing; the next start does. */
+  /**
+   * The network on which to announce content. If no node is running, nothing is announced until the
+   * next startup.
+   */
   network: FilesNetwork
-  /** Gets the manifests that are not stored because of `onlyHash`. */
+  /** Called with each manifest that is not stored because of `onlyHash`. */
   onManifest?: ((block: ManifestBlock) => void) | undefined
 }
 
@@ -69,10 +75,17 @@ export interface PublishRunInit {
   chunking: Chunking
   push: Push
   signal: AbortSignal
-  /** Undefined when nothing is stored. */
+  /**
+   * The lease that protects the stored chunks from garbage collection. Undefined if nothing is
+   * stored.
+   */
   lease: Lease | undefined
 }
 
+/**
+ * Carries out one publish: stores its files and folders, pins and announces its roots, and emits
+ * its events.
+ */
 export class PublishRun {
   readonly ingest: Ingest
   readonly progress: ProgressReporter
@@ -85,9 +98,8 @@ export class PublishRun {
   readonly #unannounced: CID[] = []
   readonly #excluded: ExcludedEntries = { ignored: 0, hidden: 0, paths: [] }
   /**
-   * Number of chunks and new bytes of each item below the next root, in the order in which the
-   * items are reported. Everything else is read from the manifests at that time, so a million
-   * files take only 16 MB.
+   * Chunk count and new bytes of each item below the next root, in reporting order. Everything else
+   * is read from the manifests when the items are reported, so a million files need only 16 MB.
    */
   #below: number[] = []
   #sizeBytes = 0
@@ -116,6 +128,10 @@ export class PublishRun {
     )
   }
 
+  /**
+   * Stores a local file and returns its item. Emits a notice if the file changed while it was being
+   * read.
+   */
   async file(file: LocalFile): Promise<Item> {
     const { ingested, changed } = await this.#files.store(file, { signal: this.#init.signal })
     if (changed) {
@@ -127,12 +143,12 @@ export class PublishRun {
     return { kind: 'file', cid, sizeBytes, chunks, newBytes }
   }
 
-  /** Starts to count the bytes of the sources, for progress events. */
+  /** Starts computing the total size of the sources, for progress events. */
   expect(sources: readonly LocalFile[]): void {
     this.progress.expect(sources, (root) => this.#filterOf(root))
   }
 
-  /** Stores a folder that was given as a source, without the entries that its filter excludes. */
+  /** Stores a source folder recursively, skipping the entries that its filter excludes. */
   directory(path: string, name: string): Promise<Item> {
     return this.#directory(path, name, this.#filterOf(path, { excluded: this.#excluded }))
   }
@@ -142,7 +158,11 @@ export class PublishRun {
     return unfiltered ? undefined : new PublishFilter(root, { hidden, ...report })
   }
 
-  /** @param name path from the root on, used in `added` events */
+  /**
+   * Stores a folder and everything below it.
+   *
+   * @param name the folder's path starting at the root, as used in `added` events
+   */
   async #directory(path: string, name: string, filter: PublishFilter | undefined): Promise<Item> {
     const { signal } = this.#init
     const builder = this.directoryBuilder()
@@ -166,8 +186,8 @@ export class PublishRun {
   }
 
   /**
-   * Refuses entries whose content is not stored, because pinning the directory also keeps its
-   * entries. From this check on, the lease protects their chunks.
+   * Rejects directory entries whose content is not stored, because pinning a directory must also
+   * keep its entries. After this check, the lease protects their chunks.
    */
   async refuseMissing(entries: readonly NewDirectoryEntry[]): Promise<void> {
     const named = entries.flatMap((entry) => (entry.kind === 'symlink' ? [] : [entry]))
@@ -184,6 +204,7 @@ export class PublishRun {
     )
   }
 
+  /** Returns a builder that stores a directory's manifests as entries are added in name order. */
   directoryBuilder(): { add(entry: DirectoryEntry): Promise<void>; finish(): Promise<Item> } {
     let newBytes = 0
     const builder = new DirectoryTreeBuilder(async (block: ManifestBlock) => {
@@ -202,7 +223,7 @@ export class PublishRun {
     }
   }
 
-  /** Completes one root: makes it durable, pins it, then reports it with everything below. */
+  /** Completes one root: makes it durable, pins it, then reports it and everything below it. */
   async root(item: Item, name: string): Promise<void> {
     const { store, references } = this.#components
     const { options, signal, push } = this.#init
@@ -225,6 +246,7 @@ export class PublishRun {
     await push(addedEvent(item, name))
   }
 
+  /** Announces the roots, replicates them to peers if requested, and emits the summary event. */
   async finish(): Promise<void> {
     const root = this.#roots.at(-1)
     const { network } = this.#components
@@ -283,7 +305,10 @@ export class PublishRun {
     this.#components.network.announceLater(this.#unannounced.splice(0))
   }
 
-  /** Call it at the end, also after an error. */
+  /**
+   * Releases the run's resources and queues the remaining file announcements. Always call this at
+   * the end, even after an error.
+   */
   close(): void {
     this.progress.end()
     this.#smallReads.close()

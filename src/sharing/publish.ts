@@ -15,7 +15,8 @@ import type { Lease, References } from '../store/index.js'
 import { PublishRun, type PublishRunComponents, type Push } from './publish-run.js'
 
 /**
- * Chunks stay for this long after the last one was stored, so that an interrupted publish can continue.
+ * How long the chunks of an interrupted publish are kept after the last one was stored, so that it
+ * can resume.
  */
 const LEASE_TTL_MS = 24 * 3600 * 1000
 const PURPOSE = 'publish'
@@ -27,6 +28,10 @@ export interface PublisherComponents extends PublishRunComponents {
 
 type Work = (run: PublishRun, signal: AbortSignal) => Promise<void>
 
+/**
+ * Starts publishes and manages their leases, so that an interrupted publish of local paths can
+ * resume.
+ */
 export class Publisher {
   readonly #components: PublisherComponents
 
@@ -34,7 +39,7 @@ export class Publisher {
     this.#components = components
   }
 
-  /** Publishes files and folders that the node itself can read. Each source becomes a root. */
+  /** Publishes files and folders that the node can read directly. Each source becomes a root. */
   paths(
     sources: readonly PublishSource[],
     options: PublishOptions & { recursive?: boolean },
@@ -71,7 +76,7 @@ export class Publisher {
     })
   }
 
-  /** Creates a directory from contents that are stored already. */
+  /** Publishes a directory whose entries are already stored. */
   directory(
     entries: readonly NewDirectoryEntry[],
     options: PublishOptions,
@@ -108,7 +113,8 @@ export class Publisher {
   ): Promise<void> {
     const { references, known } = this.#components
     const chunking = chunkingOf(options)
-    // Also without pins: the collector must not free what a running publish has stored.
+    // Take a lease even if nothing will be pinned, because the garbage collector must not free what
+    // a running publish has stored.
     const lease = options.onlyHash
       ? undefined
       : await references.openLease({ ttlMs: LEASE_TTL_MS, purpose: PURPOSE, subject })
@@ -119,7 +125,8 @@ export class Publisher {
     } catch (error) {
       run.close()
       await known.flush()
-      // A full disk needs the space now. An upload can't be recognised when it comes again.
+      // Keep the lease only if the publish can resume. A full disk needs the space back now, and an
+      // upload can't be recognized when it is retried.
       const isResumable = subject !== '' && toDpsError(error).code !== 'RESOURCE_EXHAUSTED'
       await (isResumable ? lease?.suspend() : lease?.release())
       throw error
@@ -132,7 +139,10 @@ export class Publisher {
     }
   }
 
-  /** Also releases the leases of interrupted publishes, because this one has pinned what they had stored. */
+  /**
+   * Releases a publish's lease, and those of earlier interrupted publishes of the same paths, whose
+   * data this publish has now pinned.
+   */
   async #release(lease: Lease, subject: string): Promise<void> {
     for (const left of this.#components.references.suspendedLeases()) {
       if (subject !== '' && left.purpose === PURPOSE && left.subject === subject) {
@@ -144,8 +154,8 @@ export class Publisher {
 }
 
 /**
- * Names the work of a publish, for `gc` and for the next publish of the same paths. Only the first
- * path is named, because there can be thousands.
+ * Returns the subject of a publish's lease, which `gc` displays and the next publish of the same
+ * paths looks for. It includes only the first path, because there can be thousands.
  */
 function subjectOf(sources: readonly PublishSource[]): string {
   const first = readableName(resolvePath(sources[0]?.path ?? ''))

@@ -1,4 +1,22 @@
-/** The files service, which the API calls. */
+/**
+ * The files service, through which the API and other modules work with content by CID: publishing,
+ * fetching, reading, listing and pinning. It knows nothing about the drive's paths. It delegates
+ * the heavy work to a `Publisher`, a `Fetcher` and `ContentHandle`s, and owns the resources that
+ * they share.
+ *
+ * Reads use the local store where possible and fetch missing blocks from peers through a fetch
+ * session, which tracks where the blocks of one root are. Every method that opens a session closes
+ * it again when it finishes, except `open`, whose handle the caller must close. Fetched blocks are
+ * only cache: the garbage collector may free them unless a pin, a placement or a lease protects
+ * them.
+ *
+ * Buffer memory doesn't grow with the number of calls, because publishing and fetching each draw
+ * from a fixed pool of slabs. The pools are separate so that a fetch that is waiting for slow peers
+ * never delays a publish.
+ *
+ * Publishes, fetches and handles register with one set of running operations. `stop` cancels them
+ * and waits for them to finish, so that the store can be closed safely afterwards.
+ */
 
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, batches, DpsError, RunningOperations } from '../base/index.js'
@@ -56,14 +74,14 @@ import type { ChunkStore, Lease, References } from '../store/index.js'
 import { Publisher } from './publish.js'
 
 /**
- * Number of slabs (4 MiB each) for publishing, and the same for fetching. They limit the memory,
- * however many calls run.
+ * Number of 4 MiB slabs in each of the publish and fetch pools. The pools bound memory use
+ * regardless of how many calls are running.
  */
 const SLABS = 8
-/** `stat` searches for copies on other peers for this long. */
+/** How long `stat` searches for copies on other peers. */
 const COPIES_WAIT_MS = 1_000
 const LOOKUP_BLOCKS = 512
-/** Shown as the hash of a composed file until it is known. */
+/** Placeholder shown as the hash of a composed file until its real hash is known. */
 const PENDING = 'pending'
 
 export interface FilesComponents {
@@ -87,19 +105,19 @@ export interface FilesComponents {
   network: FilesNetwork
   /** Returns the sha2-256 of a composed file, if the cluster knows it. */
   hashOf?(cid: CID): Promise<Digest | undefined>
-  /** Whether the cluster has this content. */
+  /** Returns whether the cluster stores this CID. */
   isOfCluster?(cid: CID): Promise<boolean>
-  /** Called for a content of which blocks are about to be stored as cache. */
+  /** Called with a root CID when blocks below it are about to be stored as cache. */
   noteCached?(cid: CID): void
-  /** Called for a content that is read or fetched, unless that happens in the background. */
+  /** Called with a CID when it is read or fetched, except by background work. */
   noteRead?(cid: CID): void
-  /** Peer id of this node, shown among the copies in `stat`. */
+  /** This node's peer id, which `stat` lists among the copies. */
   peerId: string
 }
 
 /**
- * Publishes, fetches, reads and pins contents by their CIDs. A method that needs a block from peers throws NOT_FOUND if
- * none has it, and UNAVAILABLE if those that have it can't be reached.
+ * Publishes, fetches, reads and pins content by CID. A method that needs a block from peers throws
+ * NOT_FOUND if no peer has it, and UNAVAILABLE if the peers that have it are unreachable.
  */
 export class FilesService {
   readonly serviceId = 'files'
@@ -113,7 +131,7 @@ export class FilesService {
   constructor(components: FilesComponents, init: { handles?: HandleMemoryInit } = {}) {
     this.#components = components
     this.#handleMemory = new HandleMemory(init.handles)
-    // Separate pools, so that a get which waits for slow peers never delays a publish.
+    // Use separate pools, so that a fetch that is waiting for slow peers never delays a publish.
     const publishSlabs = new SlabPool({ slabBytes: SLAB_BYTES, slabs: SLABS })
     const fetchSlabs = new SlabPool({ slabBytes: SLAB_BYTES, slabs: SLABS })
     this.#slabs = [publishSlabs, fetchSlabs]
@@ -123,15 +141,19 @@ export class FilesService {
   }
 
   /**
-   * Cancels running calls (UNAVAILABLE) and waits for their end. After that, this service doesn't
-   * use the store.
+   * Cancels running calls with UNAVAILABLE and waits for them to finish. Afterwards, this service
+   * no longer uses the store.
    */
   async stop(): Promise<void> {
     await this.#running.stop()
     for (const slabs of this.#slabs) slabs.close()
   }
 
-  /** Publishes files and folders of this machine. @throws the errors of `checkSource`, `chunkingOf` and the store */
+  /**
+   * Publishes files and folders from this machine's file system.
+   *
+   * @throws the errors of `checkSource`, `chunkingOf` and the store
+   */
   publishPaths(
     sources: readonly PublishSource[],
     options: PublishOptions & { recursive?: boolean },
@@ -140,7 +162,11 @@ export class FilesService {
     return this.#publisher.paths(sources, options, signal)
   }
 
-  /** Publishes a stream of unknown length as one file. @throws the errors of `source`, `chunkingOf` and the store */
+  /**
+   * Publishes a stream of unknown length as one file.
+   *
+   * @throws the errors of `source`, `chunkingOf` and the store
+   */
   publishStream(
     source: AsyncIterable<Uint8Array>,
     options: PublishOptions,
@@ -150,9 +176,10 @@ export class FilesService {
   }
 
   /**
-   * Publishes a directory of contents that are stored already. The entries may have any order.
+   * Publishes a directory whose entries are already stored. The entries may be in any order.
    *
-   * @throws FAILED_PRECONDITION if a content is not stored here, INVALID_ARGUMENT for an invalid or repeated name
+   * @throws FAILED_PRECONDITION if an entry is not stored on this node
+   * @throws INVALID_ARGUMENT if a name is invalid or duplicated
    */
   publishDirectory(
     entries: readonly NewDirectoryEntry[],
@@ -163,9 +190,9 @@ export class FilesService {
   }
 
   /**
-   * Stores a content on this node as cache, without a pin. See `Fetcher.fetch`.
+   * Fetches a file or folder into this node's cache, without pinning it. See `Fetcher.fetch`.
    *
-   * @param options.from the id of a peer that has the content, so that no search is needed
+   * @param options.from the id of a peer that has the content, which avoids a search
    */
   fetch(
     cid: CID,
@@ -177,9 +204,10 @@ export class FilesService {
   }
 
   /**
-   * Opens a content, to read it by offset or as a stream. The caller must close it.
+   * Opens a CID for reading by offset or as a stream. The caller must close the handle.
    *
-   * @param fileBytes the size, if the content is known to be a file. Without it, `isLazy` has no effect
+   * @param fileBytes the file size, if the CID is known to be a file. Without it, `isLazy` has no
+   *   effect
    */
   open(cid: CID, options: ContentOpenOptions = {}, fileBytes?: number): Promise<ContentHandle> {
     const components = {
@@ -196,7 +224,12 @@ export class FilesService {
     return ContentHandle.open(cid, components, options)
   }
 
-  /** Returns all bytes of a file. @throws INVALID_ARGUMENT for a folder or a larger file, and the errors of {@link open} */
+  /**
+   * Reads a whole small file into memory.
+   *
+   * @throws INVALID_ARGUMENT if the CID is a folder or the file is larger than `bytesMax`
+   * @throws the errors of {@link open}
+   */
   async readSmall(cid: CID, bytesMax: number, options: FetchOptions = {}): Promise<Uint8Array> {
     const { store, noteRead } = this.#components
     const get = (digest: Digest) => getIfIntact(store, digest, options.signal)
@@ -220,10 +253,11 @@ export class FilesService {
   }
 
   /**
-   * Returns the CID at a path below a directory.
+   * Resolves a path below a directory to a CID.
    *
-   * @param path one name for each level
-   * @throws NOT_FOUND naming the part that doesn't exist, INVALID_ARGUMENT at a symlink or below a file
+   * @param path the components of the path
+   * @throws NOT_FOUND if a component doesn't exist; the message says which
+   * @throws INVALID_ARGUMENT if the path includes a symlink or continues below a file
    */
   async resolve(root: CID, path: readonly string[], options: FetchOptions = {}): Promise<CID> {
     let cid = root
@@ -246,8 +280,8 @@ export class FilesService {
   }
 
   /**
-   * Lists a directory in byte order of the names, starting at the name `from` if it is given. A
-   * file lists itself with an empty name.
+   * Lists a directory's entries in byte order of their names, starting at the name `from` if it is
+   * given. For a file, it yields a single entry with an empty name.
    */
   async *list(
     cid: CID,
@@ -269,13 +303,14 @@ export class FilesService {
   }
 
   /**
-   * Describes a content, and searches for its copies for up to a second. Fetches the manifests that are missing here.
+   * Returns information about a file or folder, and searches for copies on peers for up to a
+   * second. Fetches any manifests that are missing locally.
    */
   stat(cid: CID, options: FetchOptions = {}): Promise<StatResult> {
     return this.#withSession(cid, options, (session) => this.#stat(cid, session, options))
   }
 
-  /** Lists the chunks of a file with the nodes that have them, in pages. */
+  /** Yields the chunks of a file in pages, each chunk with the nodes that have it. */
   async *chunks(cid: CID, options: FetchOptions = {}): AsyncGenerator<ChunkPlace[]> {
     const session = this.#session(cid, options)
     try {
@@ -285,7 +320,7 @@ export class FilesService {
     }
   }
 
-  /** Fetches a content, then pins it. */
+  /** Fetches a file or folder and pins it on this node. */
   pinAdd(
     cid: CID,
     pin: { name?: string; ttlMs?: number; from?: string } & Pick<
@@ -298,7 +333,10 @@ export class FilesService {
     return this.#fetcher.fetch(cid, { ...options, ...call, pin: { name, ...(ttlMs && { ttlMs }) } })
   }
 
-  /** Fetches and pins a content at the request of the peer that has it. Returns what was stored. */
+  /**
+   * Fetches and pins content at the request of the peer that has it. Returns the number of chunks
+   * and of newly stored bytes.
+   */
   async keepFrom(
     peerId: string,
     cid: CID,
@@ -312,7 +350,10 @@ export class FilesService {
     return { chunks, newBytes: sizeBytes - resumedBytes }
   }
 
-  /** Stores everything below `cid` that is missing here. The lease protects all of it. */
+  /**
+   * Fetches and stores every block below `cid` that is missing locally. The given lease protects
+   * the whole tree from garbage collection.
+   */
   async complete(
     cid: CID,
     {
@@ -324,8 +365,9 @@ export class FilesService {
   }
 
   /**
-   * Gives `work` a function that loads manifests and chunks from this disk, or from the members that have `root`. Only
-   * the manifests are cached: it is for changes, which load a chunk in order to replace it.
+   * Runs `work` with a function that loads manifests and chunks from local storage, or from the
+   * members that have `root`. Only manifests are cached, because this is meant for edits, which
+   * load a chunk only to replace it.
    */
   withLoader<T>(root: CID, work: (load: LoadManifest) => Promise<T>): Promise<T> {
     return this.#withSession(root, { membersOnly: true }, (session) =>
@@ -336,7 +378,7 @@ export class FilesService {
     )
   }
 
-  /** Fetches one chunk or manifest from peers again, to replace a damaged one. */
+  /** Fetches one chunk or manifest from peers again, to replace a corrupt local copy. */
   async refetch(cid: CID, options: FetchOptions = {}): Promise<void> {
     await this.#withSession(cid, options, (session) =>
       this.#fetcher.loadBlock(cid, session, undefined, options),
@@ -344,7 +386,11 @@ export class FilesService {
     await this.#components.store.barrier(options)
   }
 
-  /** Removes a pin. The chunks stay on disk until the next collection. @throws NOT_FOUND if it was not pinned */
+  /**
+   * Removes a pin. The chunks stay on disk until the next garbage collection.
+   *
+   * @throws NOT_FOUND if the CID was not pinned
+   */
   async pinRemove(cid: CID, options: AbortOptions = {}): Promise<void> {
     options.signal?.throwIfAborted()
     const { references, network } = this.#components
@@ -355,7 +401,10 @@ export class FilesService {
     if (!(await references.isPublicRoot(cid))) await network.forget([cid])
   }
 
-  /** Lists pins without using the network. If the manifest is missing or damaged, the size is 0. */
+  /**
+   * Lists this node's pins without using the network. A pin whose manifest is missing or corrupt is
+   * reported with size 0.
+   */
   async *pins(options: AbortOptions = {}): AsyncGenerator<PinInfo> {
     for await (const pin of this.#components.references.pins()) {
       options.signal?.throwIfAborted()
@@ -412,8 +461,7 @@ export class FilesService {
       return { ...known, ...one, chunking: '' }
     }
     const root = await openRoot(cid, load, abort)
-    // A chunk that occurs several times was counted only once, so a complete file reports its
-    // full size.
+    // Duplicate chunks were counted only once, so report the full size if the content is complete.
     const here = (sizeBytes: number) => (local.complete ? sizeBytes : local.bytes)
     if (root.kind === 'directory') {
       const { kind, sizeBytes, entries } = root
@@ -422,7 +470,7 @@ export class FilesService {
     }
     const { kind, sizeBytes, chunks, chunking } = root
     const sha256 = root.sha256 ?? (await this.#components.hashOf?.(cid))
-    // New chunks of a composed file are cut by the default chunking.
+    // New chunks of a composed file use the default chunking.
     const cutBy = root.sha256 ? chunking : effectiveChunking(AUTO_CHUNKING, sizeBytes)
     const chunkSizeBytes = cutBy === undefined ? 0 : chunkBytesMax(cutBy)
     return {
@@ -438,7 +486,10 @@ export class FilesService {
     }
   }
 
-  /** Returns how many bytes of a tree are on this disk. Missing manifests are fetched. */
+  /**
+   * Returns how many bytes of a tree are stored locally, and whether the tree is complete. Fetches
+   * any missing manifests.
+   */
   async #localBytes(
     cid: CID,
     session: ContentSession,

@@ -1,10 +1,12 @@
 /**
- * Stores chunks on the disks of a node, and records why each one is kept (pins, placements, leases).
+ * Stores chunks on the disks of a node, and records why each chunk is kept (pins, placements,
+ * leases).
  *
  * Goals: a chunk is durable once its barrier resolves. A crash, a full disk or a second process
- * loses nothing. A damaged record is found, reported and stored again. Garbage collection never
- * blocks readers or writers, and gives the space back to the disk.
- * Non-goals: deciding what to keep (see sharing and healing), talking to peers.
+ * causes no data loss. Corrupt records are detected, reported and stored again. Garbage collection
+ * never blocks readers or writers, and returns the space to the file system.
+ *
+ * Non-goals: deciding what to keep (see sharing and healing), and communicating with peers.
  *
  * @example
  * const dir = await DataDir.open('/srv/dps', { create: true })

@@ -1,46 +1,66 @@
 /**
- * A lease protects chunks from garbage collection while an operation works with them.
+ * A lease protects chunks from garbage collection while an operation is using them.
  *
- * It covers every digest that was passed to `protect`, which `put` and `has` of the store do. Only the digests of
- * older chunks are saved. So after a restart, it covers all chunks that were stored while it was open (compared by
- * sequence). It does that too once it has many new chunks.
+ * It covers every digest passed to `protect`, which the store's `put` and `has` call. Only the
+ * digests of chunks that were already stored are persisted. So after a restart, a lease covers
+ * every chunk that was stored while it was open, as determined by sequence number. A lease also
+ * switches to that rule once it has many new chunks.
  */
 import type { Digest } from '../content/index.js'
 
-/** Protects the chunks of a running operation from garbage collection, until it is released or expires. */
+/**
+ * Protects the chunks of a running operation from garbage collection until the lease is released or
+ * expires.
+ */
 export interface Lease {
   readonly id: string
-  /** The kind of operation, like `get` or `upload`. */
+  /** The kind of operation, such as `get` or `upload`. */
   readonly purpose: string
   /**
-   * What the operation works on, so that a later one can find the lease: a CID, a path or a transaction. May be empty.
+   * The CID, path or transaction that the operation works on, so that a later operation can find
+   * the lease. May be empty.
    */
   readonly subject: string
-  /** Milliseconds since the epoch. Each use of the lease moves this time forward. */
+  /** Expiry time, in milliseconds since the epoch. Each use of the lease extends it. */
   readonly expiresAt: number
-  /** True when the operation ended early and left the lease behind so that it can be resumed. */
+  /**
+   * True if the operation was interrupted and left the lease in place so that it can be resumed.
+   */
   readonly isSuspended: boolean
-  /** True if the operation can do without it. */
+  /** True if the operation can complete without the lease. */
   readonly isOptional: boolean
-  /** The sequence of the store when the lease was opened. */
+  /** The store's next sequence number at the time the lease was opened. */
   readonly startSequence: number
-  /** Takes effect at once, in memory, so that a running collection respects it. */
+  /**
+   * Protects chunks from garbage collection. It takes effect immediately in memory, so that a
+   * running collection respects it.
+   */
   protect(digests: readonly Digest[]): void
-  /** Call it for digests that were not stored before. They stay protected, but the start sequence can stand for them. */
+  /**
+   * Marks digests as belonging to new chunks. They remain protected but are not persisted, because
+   * the start sequence number covers them after a restart.
+   */
   unprotect(digests: readonly Digest[]): void
-  /** Whether the lease protects a chunk. @param sequence its `ChunkInfo.sequence` */
+  /**
+   * Checks whether the lease protects a chunk.
+   *
+   * @param sequence the chunk's `ChunkInfo.sequence`
+   */
   covers(digest: Digest, sequence: number): boolean
   /**
-   * Saves the protected digests, so that they stay protected after a crash until the lease
+   * Persists the protected digests, so that they remain protected after a crash until the lease
    * expires.
    */
   flush(): Promise<void>
-  /** Opens a lease that can be released earlier than this one. It ends with this one, and with the process. */
+  /**
+   * Opens a child lease that can be released earlier than this one. The child is released together
+   * with this lease, and doesn't survive a restart.
+   */
   part(): Lease
   release(): Promise<void>
   /**
-   * Ends the work but keeps the lease until it expires: chunks stored from now on are not
-   * covered.
+   * Suspends the lease when its operation is interrupted. It protects its existing chunks until it
+   * expires, but doesn't cover chunks stored from now on.
    */
   suspend(): Promise<void>
 }

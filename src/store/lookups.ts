@@ -1,8 +1,15 @@
-/** Combines single lookups into one call of LevelDB, because each call wakes a thread, which costs 80 µs. */
+/**
+ * Batches individual lookups into one LevelDB call, because each call wakes a thread, which costs
+ * 80 µs.
+ */
 import { Batcher } from '../base/index.js'
 import type { Digest } from '../content/index.js'
 
-/** @returns a function like `findAll`. All its calls in the same event-loop turn share one call of that */
+/**
+ * Wraps `findAll` so that all lookups made in the same event loop turn are combined into one call.
+ *
+ * @returns a function with the same signature as `findAll`
+ */
 export function sharedLookups<T>(findAll: (digests: readonly Digest[]) => Promise<T[]>) {
   const batcher = new Batcher<{ digests: readonly Digest[] }, T[]>({
     concurrency: Infinity,

@@ -1,11 +1,15 @@
 /**
- * Two-way sync: keeps local folders and folders of the cluster equal. It is a client of the API, on a device as on a node.
+ * Two-way sync, which keeps local folders identical to folders of the cluster. It is a client of
+ * the API, whether it runs on a device or on a node.
  *
- * Goals: nothing that a user has saved is lost, whenever a process ends; one file that can't be synced holds up no other.
- * Non-goals: deciding by clocks; merging the contents of files.
+ * Goals: nothing that a user has saved is lost, no matter when a process dies. A file that cannot
+ * be synced does not block other files.
  *
- * `plan/` decides (pure). `engine/` looks and acts through the interfaces in `engine/ports.ts`, which `adapters/`
- * implements. `pairs/` keeps the settings, and decides when a pass runs.
+ * Non-goals: resolving conflicts by timestamps; merging the contents of files.
+ *
+ * `plan/` decides what to do, without any I/O. `engine/` scans and acts through the interfaces in
+ * `engine/ports.ts`, which `adapters/` implements. `pairs/` stores the settings and schedules the
+ * passes.
  *
  * @example
  * const files = new PairFiles(dataDir)

@@ -1,4 +1,7 @@
-/** What a temporary peer has instead of a chunk store: manifests in memory, and the places of chunks in the user's files. */
+/**
+ * A temporary peer's substitute for a chunk store. It keeps manifests in memory, and records where
+ * each chunk is located in the user's files.
+ */
 import { constants } from 'node:fs'
 import { open } from 'node:fs/promises'
 import { LRUCache } from 'lru-cache'
@@ -12,20 +15,33 @@ import {
   sha256,
 } from '../content/index.js'
 
-/** The approximate memory of one entry, without the bytes of a block. */
+/** Approximate memory overhead of one entry, in bytes, excluding the block's data. */
 const ENTRY_BYTES = 200
-/** A chunk that several files contain can be served as long as one of the first few is unchanged. */
+/**
+ * Maximum number of locations recorded per chunk. A chunk that appears in several files can be
+ * served as long as one of these is unchanged.
+ */
 const PLACES_PER_CHUNK_MAX = 4
-/** Without `O_NONBLOCK`, a pipe that has replaced the file would block a thread for ever. */
+/**
+ * Flags for opening a served file. Without `O_NONBLOCK`, a file that was replaced by a pipe would
+ * block a thread forever.
+ */
 const READ_FLAGS = constants.O_RDONLY | (constants.O_NONBLOCK ?? 0)
-/** The errors which mean that the path no longer leads to the same file. */
+/** The error codes that mean a path no longer refers to the same file. */
 const GONE = ['ENOENT', 'ENOTDIR', 'EISDIR', 'ESPIPE', 'ELOOP']
 
-/** A file of this machine that contains chunks. */
+/** A local file from which chunks are served. */
 export interface ServedFile {
-  /** The paths that it may have. An unfinished download has two, because it will be renamed. */
+  /**
+   * The paths at which the file may be found. A download in progress has two, because it is renamed
+   * when it completes.
+   */
   readonly paths: readonly string[]
-  /** Only for a published file. Called whenever a chunk can't be served. @param error undefined if the file has changed or is gone */
+  /**
+   * Called whenever a chunk of the file can't be served. Set only for published files.
+   *
+   * @param error the read error, or undefined if the file was modified or deleted
+   */
   onUnreadable?(error: unknown): void
 }
 
@@ -35,11 +51,15 @@ interface Place {
   sizeBytes: number
 }
 
-/** The blocks that a temporary peer can serve, by their digests. */
+/** The blocks that a temporary peer can serve, indexed by digest. */
 export class FileBlocks {
   readonly #blocks: LRUCache<string, Uint8Array | Place[]>
 
-  /** @param memoryBytes beyond this, the least recently used blocks are forgotten */
+  /**
+   * Creates an empty index.
+   *
+   * @param memoryBytes the memory limit, above which the least recently used blocks are evicted
+   */
   constructor(memoryBytes: number) {
     this.#blocks = new LRUCache({
       maxSize: memoryBytes,
@@ -47,18 +67,21 @@ export class FileBlocks {
     })
   }
 
-  /** Keeps a verified block in memory. Its bytes must not change afterwards. */
+  /** Stores a verified block in memory. Its bytes must not be modified afterwards. */
   keep(digest: Digest, bytes: Uint8Array): void {
     this.#blocks.set(digestKey(digest), bytes)
   }
 
-  /** Returns a block that {@link keep} was given, unless it has been forgotten. */
+  /**
+   * Returns a block that was stored with {@link keep}, or undefined if there is none or it has been
+   * evicted.
+   */
   kept(digest: Digest): Uint8Array | undefined {
     const block = this.#blocks.get(digestKey(digest))
     return block instanceof Uint8Array ? block : undefined
   }
 
-  /** Records that a file contains a chunk. */
+  /** Records the location of a chunk in a local file, so that it can be served from there. */
   locate(file: ServedFile, { digest, offset, sizeBytes }: FileChunk): void {
     const key = digestKey(digest)
     const places = this.#blocks.get(key) ?? []
@@ -67,7 +90,9 @@ export class FileBlocks {
       this.#blocks.set(key, [...places, { file, offset, sizeBytes }])
   }
 
-  /** Returns the size of each block, or undefined for an unknown one. Reads no file. */
+  /**
+   * Returns the size of each block, or undefined for an unknown block. It doesn't read any files.
+   */
   async info(digests: readonly Digest[]): Promise<({ sizeBytes: number } | undefined)[]> {
     return digests.map((digest) => {
       const block = this.#blocks.get(digestKey(digest))
@@ -75,16 +100,18 @@ export class FileBlocks {
     })
   }
 
-  /** Tells for each digest whether its block is known. Reads no file. */
+  /** Returns whether each digest belongs to a known block. It doesn't read any files. */
   async has(digests: readonly Digest[]): Promise<boolean[]> {
     return digests.map((digest) => this.#blocks.has(digestKey(digest)))
   }
 
   /**
-   * Returns the verified bytes of a block, or undefined if it is unknown or its download is gone. The caller must not change them.
+   * Returns the verified bytes of a block, which the caller must not modify. Returns undefined if
+   * the block is unknown, or if the downloaded file that contained it is gone.
    *
-   * @throws DATA_LOSS with the reason SOURCE_CHANGED if its files have changed, and without a reason if they can't be read.
-   * The messages go to strangers, so they contain no path
+   * @throws DATA_LOSS with the reason SOURCE_CHANGED if its published files were modified, or
+   *   without a reason if they are unreadable. The messages contain no paths, because they are sent
+   *   to untrusted peers
    */
   async get(digest: Digest): Promise<{ bytes: Uint8Array } | undefined> {
     const block = this.#blocks.get(digestKey(digest))
@@ -103,7 +130,10 @@ export class FileBlocks {
   }
 }
 
-/** @returns undefined if the file is gone, or has other bytes there. @throws other errors of the file system */
+/**
+ * Reads a chunk from a local file and verifies its digest. Returns undefined if the file is gone or
+ * the data doesn't match, and rethrows other file system errors.
+ */
 async function readVerified(place: Place, digest: Digest): Promise<Uint8Array | undefined> {
   const bytes = Buffer.allocUnsafeSlow(place.sizeBytes)
   for (const path of place.file.paths) {
@@ -117,7 +147,10 @@ async function readVerified(place: Place, digest: Digest): Promise<Uint8Array | 
   return undefined
 }
 
-/** Reads zeros beyond the end of the file, because a download doesn't write those at its end until it is complete. */
+/**
+ * Fills `bytes` from a file, padding with zeros past its end, because a download doesn't write
+ * trailing zeros until it is complete.
+ */
 async function readInto(bytes: Uint8Array, path: string, offset: number): Promise<void> {
   const file = await open(localPath(path), READ_FLAGS)
   try {

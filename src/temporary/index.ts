@@ -1,9 +1,12 @@
 /**
- * Temporary peers, which publish or fetch for the duration of one command and need no data directory.
+ * Temporary peers, which publish or fetch for the duration of one command and need no data
+ * directory.
  *
- * Goals: the same CIDs and the same exchange as a node, without a chunk store. Chunks are served straight from the user's
- * files, and each one is verified as it is read, so that nothing else can ever be served.
- * Non-goals: keeping anything, clusters, and accepting chunks from other peers.
+ * Goals: use the same CIDs and exchange protocol as a node, without a chunk store. Chunks are
+ * served directly from the user's files, and each one is verified when it is read, so that no other
+ * data can ever be served.
+ *
+ * Non-goals: persisting anything, joining clusters, and accepting chunks pushed by other peers.
  *
  * @example
  * const peer = await TemporaryPeer.create({ role: 'fetcher', host, rateBytesPerSecondMax: 0, log })

@@ -1,4 +1,7 @@
-/** A peer with a new identity that keeps everything in memory, and is gone when its command ends. */
+/**
+ * A peer with a fresh identity that keeps all of its state in memory and exists only while its
+ * command runs.
+ */
 import { join } from 'node:path'
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, copyOf, DpsError, delay } from '../base/index.js'
@@ -31,14 +34,19 @@ import { OnlyHash } from '../sharing/index.js'
 import { FileBlocks } from './file-blocks.js'
 import { TemporaryReader } from './reader.js'
 
-/** The slabs of 4 MiB in which a fetcher reads ahead. */
+/** Number of 4 MiB slabs that a fetcher uses for read-ahead. */
 const SLABS = 8
-/** A fetcher's memory for manifests, small files and the places of chunks. A publisher must remember all of them. */
+/**
+ * A fetcher's memory limit for manifests, small files and chunk locations. A publisher has no
+ * limit, because it must remember all of them.
+ */
 const FETCHER_BLOCKS_BYTES = 32 * 2 ** 20
-/** A fetcher that nobody has asked for a chunk for this long is no longer needed. */
+/** A fetcher is considered no longer needed after it has served no chunks for this long. */
 const QUIET_MS = 1_000
 const QUIET_POLL_MS = 100
-/** The publisher of a ticket gets this long to answer, before the fetcher searches the local network. */
+/**
+ * How long a fetcher waits for a ticket's publisher to respond before searching the local network.
+ */
 const PUBLISHER_FIRST_MS = 10_000
 
 export interface TemporaryPeerInit {
@@ -47,19 +55,22 @@ export interface TemporaryPeerInit {
   /** Upload limit in bytes per second. 0 means no limit. */
   rateBytesPerSecondMax: number
   log: Log
-  /** Called with the size of each block that a peer gets. */
+  /** Called with the size of each block that is sent to a peer. */
   onServed?(bytes: number, peerId: string): void
 }
 
 export interface TemporaryFetchOptions extends Required<AbortOptions> {
-  /** The peer that a ticket names. It is asked before any search. */
+  /** The publisher given in a ticket. It is tried before searching for other providers. */
   publisher?: PeerAddress | undefined
-  /** The fetch fails when no peer answers for this long. */
+  /** The fetch fails if no peer responds for this many milliseconds. */
   timeoutMs: number
   outage?: OutagePolicy | undefined
 }
 
-/** Publishes files from where they are, or fetches a content, through the same exchange as a node. Stop it at the end. */
+/**
+ * Publishes local files in place, or fetches a CID, using the same exchange protocol as a node.
+ * Call `stop` when you are done.
+ */
 export class TemporaryPeer {
   readonly host: Host
   readonly #log: Log
@@ -74,7 +85,7 @@ export class TemporaryPeer {
   readonly #sessions: FetchSession[] = []
   #servedAtMs = Number.NEGATIVE_INFINITY
 
-  /** Creates a peer that doesn't listen yet. */
+  /** Creates a peer with a new identity. It doesn't listen until it is started. */
   static async create(init: TemporaryPeerInit): Promise<TemporaryPeer> {
     const components = { identity: await newIdentity(), log: init.log }
     const host = new Host(components, { ...init.host, mdns: false })
@@ -105,7 +116,8 @@ export class TemporaryPeer {
         leases: { leaseOf: refuse, release: refuse },
         hashes: this.#hashes,
         allowed: () => false,
-        // Each block was either published on purpose, or has come from a stranger.
+        // Anyone may read any block, because each one was either published deliberately or fetched
+        // from a public peer.
         readable: (_, digests) => blocks.has(digests),
         fetchFrom: refuse,
         offers: this.#offers,
@@ -121,10 +133,10 @@ export class TemporaryPeer {
   }
 
   /**
-   * Begins to listen and to look for peers.
+   * Starts listening and discovering peers.
    *
-   * @param publisher the peer that a ticket names. As long as it answers, mDNS stays off, because each fetcher of a classroom
-   * would otherwise connect to all the others
+   * @param publisher the publisher given in a ticket. mDNS stays off while it is connected, because
+   *   otherwise every fetcher in a classroom would connect to all the others
    * @throws the errors of `Host.start`
    */
   async start(publisher?: PeerAddress): Promise<void> {
@@ -140,6 +152,10 @@ export class TemporaryPeer {
     host.introduce(publisher.peerId, publisher.addrs, { signal }).catch(searchUnlessConnected)
   }
 
+  /**
+   * Cancels all fetches, stops serving, and releases the peer's connections, buffers and hashing
+   * threads.
+   */
   async stop(): Promise<void> {
     for (const session of this.#sessions) session.close()
     await Promise.all([this.#dht.stop(), this.#client.stop(), this.#server.stop()])
@@ -153,9 +169,11 @@ export class TemporaryPeer {
   }
 
   /**
-   * Serves a file or folder that a {@link hasher} has read, and announces it in the DHT of the nodes that this peer meets.
+   * Serves a file or folder that a {@link hasher} has read, and announces it in the DHT through the
+   * nodes that this peer connects to.
    *
-   * @param onUnreadable called once for each file that turns out to have changed, or with the error if it can't be read
+   * @param onUnreadable called once for each file that can't be served, with the read error, or
+   *   with undefined if the file has changed
    */
   async serve(
     root: CID,
@@ -184,7 +202,10 @@ export class TemporaryPeer {
     this.#dht.announce(root)
   }
 
-  /** Begins to fetch the blocks below a root. What arrives is offered to other fetchers until the peer stops. */
+  /**
+   * Opens a reader for the blocks under a root CID. Fetched blocks are offered to other fetchers
+   * until the peer stops.
+   */
   open(
     root: CID,
     { publisher, timeoutMs, outage, signal }: TemporaryFetchOptions,
@@ -208,12 +229,12 @@ export class TemporaryPeer {
     return new TemporaryReader({ session, offer, blocks, hashes, slabs, signal })
   }
 
-  /** Whether other fetchers are getting chunks from this peer. */
+  /** Whether other fetchers have requested chunks from this peer within the last second. */
   get isNeeded(): boolean {
     return performance.now() - this.#servedAtMs < QUIET_MS
   }
 
-  /** Resolves when no other fetcher needs this peer any more, or when the signal aborts. */
+  /** Waits until no other fetcher is using this peer, or until the signal aborts. */
   async whenUnneeded({ signal }: Required<AbortOptions>): Promise<void> {
     while ((this.isNeeded || this.#server.inFlight > 0) && !signal?.aborted)
       await delay(QUIET_POLL_MS)

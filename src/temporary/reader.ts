@@ -1,4 +1,7 @@
-/** Reads one content from other peers without a chunk store, and shares what has arrived. */
+/**
+ * Reads one file or folder from other peers without a chunk store, and shares the data that it has
+ * received.
+ */
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, DpsError, toDpsError } from '../base/index.js'
 import {
@@ -27,27 +30,39 @@ export interface TemporaryReaderComponents {
   blocks: FileBlocks
   hashes: HashPool
   slabs: SlabPool
-  /** Ends all reads. */
+  /** Cancels all reads. */
   signal: AbortSignal
 }
 
 export interface FileReadOptions extends AbortOptions {
-  /** @default 0 */
+  /**
+   * Offset of the first byte to read.
+   * @default 0
+   */
   offset?: number
-  /** @default to the end */
+  /**
+   * Maximum number of bytes to read.
+   * @default to the end
+   */
   length?: number
-  /** The file to which `consume` writes. With it, other fetchers get the chunks that have arrived. */
+  /**
+   * The local file that `consume` writes to. If it is set, received chunks are served to other
+   * fetchers from this file.
+   */
   file?: ServedFile
-  /** Gets the bytes in order. They are valid until it resolves, and the next call waits for that. */
+  /**
+   * Receives the data in order. The buffer is valid only until the promise resolves, and calls
+   * never overlap.
+   */
   consume(bytes: Uint8Array, offset: number): Promise<void>
 }
 
 /**
- * Reads the files and folders below one root. All bytes are verified. The methods throw the errors of `FetchSession`, and
- * INVALID_ARGUMENT if a manifest is malformed.
+ * Reads the files and folders under one root CID, verifying all data. The methods throw the errors
+ * of `FetchSession`, and INVALID_ARGUMENT if a manifest is malformed.
  *
- * Once no peer has sent a block in time, all further fetches fail at once, because each file of a folder would otherwise wait
- * for the same peers again. These errors have the reason NODE_UNREACHABLE.
+ * After one block has timed out, all later fetches fail immediately, because each file in a folder
+ * would otherwise wait for the same peers again. These errors have the reason NODE_UNREACHABLE.
  */
 export class TemporaryReader {
   readonly #components: TemporaryReaderComponents
@@ -57,16 +72,17 @@ export class TemporaryReader {
     this.#components = components
   }
 
-  /** The ids of the peers that have sent data. */
+  /** Returns the ids of the peers that have sent data. */
   peers(): string[] {
     return this.#components.session.peers()
   }
 
   /**
-   * Describes the file or folder at a path below a CID.
+   * Resolves a path under a CID, and returns the CID, kind and size of the file or folder there.
    *
-   * @param names one for each level. Empty for the CID itself
-   * @throws NOT_FOUND if the path doesn't exist, INVALID_ARGUMENT at a symlink or below a file
+   * @param names the path components, or an empty array for the CID itself
+   * @throws NOT_FOUND if the path doesn't exist, INVALID_ARGUMENT if it includes a symlink or
+   *   continues past a file
    */
   async resolve(root: CID, names: readonly string[]): Promise<RootInfo & { cid: CID }> {
     let cid = root
@@ -81,7 +97,8 @@ export class TemporaryReader {
   }
 
   /**
-   * Checks the structure of a folder before anything is written, because a few manifests can describe any number of entries.
+   * Validates a folder's structure and entry count before anything is written, because a few
+   * manifests can describe an unbounded number of entries.
    *
    * @throws the errors of `walkFolder`
    */
@@ -90,7 +107,7 @@ export class TemporaryReader {
     for await (const _ of walkFolder(folder, this.#load, { maxEntries, signal }));
   }
 
-  /** Lists a folder in the byte order of its names. */
+  /** Lists a folder's entries, sorted bytewise by name. */
   entries(folder: CID): AsyncIterable<DirectoryEntry> {
     return directoryEntries(folder, this.#load)
   }
@@ -100,7 +117,11 @@ export class TemporaryReader {
     return fileChunks(file, this.#load)
   }
 
-  /** Returns a whole file. @throws INVALID_ARGUMENT for a folder, or if the file is larger than `sizeMaxBytes` */
+  /**
+   * Reads a whole small file into memory.
+   *
+   * @throws INVALID_ARGUMENT if the CID is a folder, or the file is larger than `sizeMaxBytes`
+   */
   async readSmall(cid: CID, sizeMaxBytes: number): Promise<Uint8Array> {
     const root = await openRoot(cid, this.#load)
     if (root.kind !== 'file' || root.sizeBytes > sizeMaxBytes)
@@ -115,9 +136,10 @@ export class TemporaryReader {
   }
 
   /**
-   * Reads a range of a file in order. It fetches ahead as far as there are free slabs.
+   * Reads a byte range of a file in order, reading ahead as far as free slabs allow.
    *
-   * @throws DATA_LOSS at the end of a whole file that doesn't match the SHA-256 in its manifest, and the errors of `consume`
+   * @throws DATA_LOSS after reading a whole file that doesn't match the SHA-256 digest in its
+   *   manifest, and the errors of `consume`
    */
   async read(cid: CID, options: FileReadOptions): Promise<void> {
     const { hashes, slabs, blocks, offer } = this.#components
@@ -173,7 +195,9 @@ export class TemporaryReader {
 
   readonly #load: LoadManifest = (cid) => this.#block(cid)
 
-  /** Loads a manifest or a small chunk, and keeps it in memory for other fetchers and for the next call. */
+  /**
+   * Loads a manifest or a small chunk, and caches it in memory for other fetchers and later calls.
+   */
   async #block(cid: CID, sizeBytes?: number): Promise<Uint8Array> {
     const { offer, blocks, signal } = this.#components
     const kept = blocks.kept(digestOf(cid))

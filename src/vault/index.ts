@@ -1,13 +1,17 @@
 /**
- * Keeps an encrypted copy of the cluster in a place that is not trusted: an S3 store, or a folder.
+ * Keeps an encrypted copy of the cluster in untrusted storage, which is an S3 store or a folder.
  *
- * Goals: the place learns no names, CIDs or exact lengths of chunks. The 24 words and the login of the store restore the files;
- * `format/coverage.ts` lists what they don't. A crash at any moment loses no snapshot.
- * A vault that is away or lies never costs a local copy, and delays a write only if it is the overflow of a full disk.
- * Non-goals: hiding anything from members; several clusters that write to one vault.
+ * Goals: the store learns no names, CIDs or exact chunk lengths. The vault's 24 words and the
+ * store's credentials are enough to restore the files; `format/coverage.ts` lists what they don't
+ * restore. A crash at any moment loses no snapshot. A vault that is unreachable or returns wrong
+ * data never causes the loss of a local copy, and it delays a write only if it is the overflow for
+ * a full disk.
  *
- * Only `plan/` decides what is deleted, and only `tasks/executor.ts` deletes: see docs/internals/vaults.md.
- * Each folder imports only from those before it: `plan/`, `stores/`, `format/`, `repository/`, `tasks/`, `member/`.
+ * Non-goals: hiding anything from members, and letting several clusters write to one vault.
+ *
+ * Only `plan/` decides what is deleted, and only `tasks/executor.ts` deletes it. See
+ * docs/internals/vaults.md. Each folder imports only from the folders before it in this list:
+ * `plan/`, `stores/`, `format/`, `repository/`, `tasks/`, `member/`.
  */
 
 export { NOT_IN_A_VAULT } from './format/coverage.js'

@@ -1,4 +1,7 @@
-/** Loads the blocks that a write sends, without caching them: a file may be larger than this node. */
+/**
+ * Loads the blocks that a write sends. They are not cached locally, because a file may be larger
+ * than this node's disk.
+ */
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, copyOf, runs } from '../base/index.js'
 import { cidOf, digestOf, type LoadManifest } from '../content/index.js'
@@ -12,10 +15,11 @@ export interface BlockLoaderComponents {
 }
 
 /**
- * Returns a function that loads blocks from this disk, or else from members.
+ * Returns a function that loads blocks from the local disk, falling back to other members.
  *
- * @param root the content whose holders are asked
- * @param options.holders nodes that have the blocks, if the cluster doesn't know the content
+ * @param root the CID of the file whose holders are asked for the blocks
+ * @param options.holders the nodes that have the blocks, for a file that the cluster doesn't know
+ *   yet
  */
 export function blockLoader(
   { store, network }: BlockLoaderComponents,
@@ -25,7 +29,7 @@ export function blockLoader(
   return async (cid, where) => {
     const here = await getIfIntact(store, digestOf(cid), signal)
     if (here !== undefined) return here
-    // Calls that follow each other share the session.
+    // Consecutive calls share the same fetch session.
     const session = network.openSession(root, { timeoutMs: FETCH_TIMEOUT_MS, membersOnly: true })
     try {
       const ref = { cid, offset: where?.offset, ...(holders && { holders }) }
@@ -42,7 +46,10 @@ export interface UnloadedBlock extends Pick<NewChunk, 'digest' | 'kind'> {
   load: LoadManifest
 }
 
-/** Loads consecutive blocks together, up to 4 MiB. */
+/**
+ * Loads blocks in batches of up to 4 MiB, and yields the batches in order. The blocks in a batch
+ * are loaded concurrently.
+ */
 export async function* loadedRuns<T extends UnloadedBlock>(
   blocks: AsyncIterable<T> | Iterable<T>,
 ): AsyncGenerator<(T & NewChunk)[]> {
@@ -56,7 +63,10 @@ export async function* loadedRuns<T extends UnloadedBlock>(
   }
 }
 
-/** Copies bytes in shared memory, because the caller reuses it. */
+/**
+ * Returns a chunk that is safe to retain. Bytes in shared memory are copied, because the caller
+ * reuses that buffer.
+ */
 export function withOwnBytes(chunk: NewChunk): NewChunk {
   if (!(chunk.bytes.buffer instanceof SharedArrayBuffer)) return chunk
   return { ...chunk, bytes: copyOf(chunk.bytes) }

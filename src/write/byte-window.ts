@@ -1,9 +1,10 @@
-/** Limits the bytes that are in transit at the same time. Callers get room in the order of their calls. */
+/** Limits the number of bytes in flight, to provide backpressure. */
 import type { AbortOptions } from '../base/index.js'
 
-/** Gives the room back. A second call has no effect. */
+/** Returns acquired bytes to the window. Idempotent. */
 export type ReleaseRoom = () => void
 
+/** A semaphore counted in bytes. Waiting callers are admitted in FIFO order. */
 export class ByteWindow {
   readonly sizeBytes: number
   readonly #waiting = new Set<{ bytes: number; enter(): void }>()
@@ -13,7 +14,10 @@ export class ByteWindow {
     this.sizeBytes = sizeBytes
   }
 
-  /** Waits until there is room. More bytes than the whole window get room when it is empty. */
+  /**
+   * Waits until `bytes` fit into the window, and returns a function that releases them. A request
+   * larger than the whole window is admitted once the window is empty.
+   */
   acquire(bytes: number, { signal }: AbortOptions = {}): Promise<ReleaseRoom> {
     if (signal?.aborted) return Promise.reject(signal.reason)
     if (this.#waiting.size === 0 && this.#fits(bytes)) return Promise.resolve(this.#take(bytes))

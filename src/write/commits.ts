@@ -1,6 +1,6 @@
 /**
- * Commits the entries of one write by group commit: the first entry goes at once, and those that arrive while its
- * command runs go into the next one together.
+ * Commits the entries of one write using group commit. The first entry is sent immediately, and all
+ * entries that arrive while its command is in flight are batched into the next command.
  */
 
 import type { CID } from 'multiformats/cid'
@@ -36,9 +36,12 @@ import type { SharedChange } from './shared-change.js'
 import type { WriteTransactions } from './transaction.js'
 import { checkCopies, type WantedCopies } from './wanted-copies.js'
 
-/** Longest wait for the path of a committed entry, because the rest of the put waits too. */
+/**
+ * Timeout for resolving the path of a committed entry. It is short because the rest of the put is
+ * blocked meanwhile.
+ */
 const PATH_MS = 2_000
-/** With this many waiting entries, callers that add more have to wait. */
+/** Number of queued entries at which `add` starts to apply backpressure. */
 const WAITING_MAX = 4 * PUT_ITEMS_MAX
 
 export interface CommitsComponents {
@@ -46,56 +49,71 @@ export interface CommitsComponents {
   metadata: StateClient
   placementSync: Pick<LocalPlacements, 'place' | 'placeSoon'>
   store: Pick<ChunkStore, 'barrier'>
-  /** Peer id of this node, which makes the changes. */
+  /** Peer id of this node, which is recorded as the author of the changes. */
   peerId: string
 }
 
 export interface CommitsInit {
   transaction: TransactionName
-  /** True if other writes use the transaction too. It stays open, and each command is a change of its own. */
+  /**
+   * True if other writes share the transaction. It then stays open, and each command is a separate
+   * change for `undo`.
+   */
   isShared?: boolean | undefined
   /** See `WriteInit.isBatch`. */
   isBatch?: boolean | undefined
   lease: Lease
-  /** Called for each file that the cluster keeps now. */
+  /** Called for each file once the cluster has committed it. */
   onKept(written: WrittenContent): void
   wanted: WantedCopies
   caller: Caller | undefined
   change?: SharedChange | undefined
-  /** For the log of the leader. */
+  /** Request ids to include in the leader's log messages. */
   ids?: RequestIds
   signal: AbortSignal
 }
 
 /**
- * The result for one entry, with its current path: a folder above may have been renamed
- * meanwhile.
+ * The result of committing one entry. It includes the entry's current path, because a parent folder
+ * may have been renamed in the meantime.
  */
 export interface Committed extends EntryChange {
-  /** Undefined when its folder has been removed since. */
+  /**
+   * The entry's current path. Undefined if its folder has since been removed, or if the path was
+   * not resolved.
+   */
   path: string | undefined
-  /** The number of nodes that must fail before the file can't be read; undefined for other entries. */
+  /**
+   * The number of nodes that would have to fail to make the file unreadable. Undefined for entries
+   * that are not files.
+   */
   copies: number | undefined
 }
 
-/** A file whose blocks were sent, but are perhaps not durable yet. */
+/** A file whose blocks have been sent but may not be durable yet. */
 export interface WrittenFile {
   cid: CID
-  /** The bytes that were not stored before. */
+  /** The number of bytes that were not already stored. */
   newBytes: number
-  /** Set if its blocks on this disk may be older than the lease of the write. */
+  /**
+   * Set if some of the file's local blocks may predate the write's lease, and so are not protected
+   * by it.
+   */
   isUnleased?: boolean
-  /** Waits for its holders. Undefined if nothing was sent, because the cluster has the file. */
+  /**
+   * Waits until the file's holders have stored it. Resolves to undefined if nothing was sent
+   * because the cluster already has the file.
+   */
   end(): Promise<EndedFile | undefined>
 }
 
 export type EndedFile = Omit<EndedExtent, 'written'> & { written: WrittenContent }
 
-/** An entry, and the functions that get its outcome. */
+/** An entry waiting to be committed, with the callbacks that receive its outcome. */
 interface PendingEntry {
   item: PutItem
   file: WrittenFile | undefined
-  /** Set once the holders have answered. */
+  /** Set once the file's holders have responded. */
   ended?: EndedFile | undefined
   done(change: Committed): void
   failed(error: unknown): void
@@ -105,14 +123,19 @@ interface Components extends CommitsComponents {
   transactions: Pick<WriteTransactions, 'nextTtlMs' | 'addSpare' | 'forgetSpare'>
 }
 
+/**
+ * Queues the entries of one write and commits them in order, in batches, once their data is
+ * durable. A rejected entry fails on its own, but if a whole command fails, so do all later
+ * entries.
+ */
 export class Commits {
-  /** The log index of the first commit. 0 until then. */
+  /** The log index of the first commit, or 0 before it. */
   change = 0
   readonly #components: Components
   readonly #init: CommitsInit
   #waiting: PendingEntry[] = []
   #running: Promise<void> | undefined
-  /** True once the last entries were added. */
+  /** True once the final entries have been added. */
   #isFinishing = false
   #isClosed = false
   #failure: { error: unknown } | undefined
@@ -122,7 +145,7 @@ export class Commits {
     this.#init = init
   }
 
-  /** See `Write.add`. */
+  /** Queues an entry for the next commit, waiting first if the queue is full. See `Write.add`. */
   async add(item: PutItem, file?: WrittenFile): Promise<{ outcome: Promise<Committed> }> {
     const outcome = this.#enqueue(item, file)
     if (this.#waiting.length >= WAITING_MAX) await this.#running
@@ -130,18 +153,21 @@ export class Commits {
     return { outcome }
   }
 
-  /** Whether a whole commit has failed. Then all further entries fail too. */
+  /** Whether a commit has failed as a whole. If so, all later entries fail too. */
   get hasFailed(): boolean {
     return this.#failure !== undefined
   }
 
-  /** Resolves when everything added so far is committed. */
+  /** Waits until all entries added so far are committed. */
   async drain(): Promise<void> {
     while (this.#running !== undefined) await this.#running
     this.#throwFailure()
   }
 
-  /** Resolves when everything is committed. The command with the last entries closes the transaction, unless it is shared. */
+  /**
+   * Adds the final entries, waits until everything is committed, and returns the outcomes of those
+   * entries. The last command also closes the transaction, unless it is shared.
+   */
   async finish(
     last: readonly { item: PutItem; file: WrittenFile }[],
   ): Promise<Promise<Committed>[]> {
@@ -172,7 +198,7 @@ export class Commits {
       let batch = this.#waiting.slice(0, PUT_ITEMS_MAX)
       try {
         if (this.#failure === undefined) {
-          // The size of an item is only known with its holders.
+          // An item's encoded size is not known until its holders are.
           await this.#waitForHolders(batch)
           batch = fitting(batch)
         }
@@ -183,7 +209,8 @@ export class Commits {
       }
       if (this.#failure !== undefined) for (const { failed } of batch) failed(this.#failure.error)
     }
-    // In the same turn as the last look at the queue, so that no entry is left there.
+    // This must happen in the same tick as the last check of the queue, so that no entry is
+    // stranded.
     this.#running = undefined
   }
 
@@ -194,7 +221,8 @@ export class Commits {
       entry.ended = await entry.file!.end()
       entry.item = withWritten(entry.item, entry.ended)
     }
-    // The content must be durable before anyone can see its entry, even after a power cut.
+    // The data must be durable before its entry becomes visible, so that it survives a power
+    // failure.
     await Promise.all([this.#components.store.barrier(this.#init), ...files.map(end)])
   }
 
@@ -256,7 +284,10 @@ export class Commits {
     }
   }
 
-  /** Waits only for files that the lease doesn't cover, or that peers of the swarm may ask for at once. */
+  /**
+   * Records that the committed files are placed on this node. This is awaited only for files that
+   * the lease doesn't cover, or that swarm peers may request immediately.
+   */
   async #place(own: readonly WrittenFile[], index: number): Promise<void> {
     const { placementSync } = this.#components
     const { lease, wanted } = this.#init
@@ -266,7 +297,10 @@ export class Commits {
     else placementSync.placeSoon(cids, lease, index)
   }
 
-  /** @throws UNAVAILABLE if a file has fewer copies than its policy demands */
+  /**
+   * Enforces the minimum number of copies for a batch, if the policy sets one.
+   * @throws UNAVAILABLE if a file has fewer copies than its policy requires
+   */
   async #checkCopies(batch: readonly PendingEntry[]): Promise<void> {
     const { wanted, signal } = this.#init
     if (wanted.strictPolicy === undefined) return
@@ -276,22 +310,21 @@ export class Commits {
     for (const { file, ended } of batch) {
       if (file === undefined) continue
       const { bytes } = file.cid
-      // The file refers to a cold content, and nothing was written.
+      // The file refers to data in cold storage, so nothing was written.
       if (ended === undefined && coldVaultOf(view, bytes) !== undefined) continue
       const online = copiesOnline(view, bytes)
       if (contentOf(view, bytes) === undefined || (online === 0 && !ended?.isOwn)) {
         checkCopies(ended?.copies ?? 0, wanted, ended?.problem)
         continue
       }
-      // A content that the cluster has already stays where it is, and this node becomes another holder.
+      // Data that the cluster already has stays on its holders, and this node becomes an additional
+      // one.
       const isNew = ended?.isOwn && !holdersOf(view, bytes).includes(peerId)
       checkCopies(online + (isNew ? 1 : 0), wanted)
     }
   }
 
-  /**
-   * Returns this node's state once it includes the commit, or undefined when that takes too long.
-   */
+  /** Returns a view of the local state once it includes the commit, or undefined on timeout. */
   async #viewAt(index: number): Promise<View | undefined> {
     try {
       return await this.#components.metadata.read({ index, timeoutMs: PATH_MS })
@@ -307,11 +340,11 @@ function withWritten(item: PutItem, ended: EndedFile | undefined): PutItem {
   return { ...item, content: { ...item.content, written: ended?.written ?? 'nothing' } }
 }
 
-/** The first entries that fit into one command. */
+/** Returns the longest prefix of the entries that fits into one command, but at least one entry. */
 function fitting(entries: readonly PendingEntry[]): PendingEntry[] {
   let bytes = 0
   const end = entries.findIndex(({ item, ended }) => {
-    // Small files share the list of their holders.
+    // Small files share their holder list, so it doesn't count towards each item's size.
     bytes += putItemBytesMax(wholeCopiesOf(ended) ? withWritten(item, undefined) : item)
     return bytes > PUT_BYTES_MAX
   })
@@ -323,7 +356,10 @@ function wholeCopiesOf(ended: EndedFile | undefined): readonly PlacedHolder[] | 
   return written && 'holders' in written && !written.coding ? written.holders : undefined
 }
 
-/** Names each set of holders of whole copies once. */
+/**
+ * Builds the items of a `put` command, deduplicating the holder lists of fully replicated files
+ * into `placements`.
+ */
 function withPlacements(
   batch: readonly PendingEntry[],
 ): Pick<CommandOf<'put'>, 'items' | 'placements'> {
@@ -335,7 +371,7 @@ function withPlacements(
     const { index } = placements.get(key) ?? { index: placements.size }
     placements.set(key, { index, holders })
     const { written: _, ...content } = item.content
-    // The first placement is used for files that name none.
+    // Files that don't specify a placement use the first one.
     return { ...item, content: index === 0 ? content : { ...content, written: index } }
   })
   if (placements.size === 0) return { items }
@@ -343,9 +379,11 @@ function withPlacements(
 }
 
 /**
- * Puts one entry that needs no transaction: a folder, a symlink, or a file that is stored already.
+ * Commits a single entry that needs no transaction: a folder, a symlink, or a file whose data is
+ * already stored.
  *
- * @throws the reason why the entry was refused, for example ABORTED if it has another version than expected
+ * @throws the error with which the entry was rejected, for example ABORTED if its version is not
+ *   the expected one
  */
 export async function putOne(
   {

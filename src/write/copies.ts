@@ -1,12 +1,23 @@
 /**
- * Sends the blocks of a write to the nodes that will hold them, while the write reads on.
+ * Streams the blocks of a write to the nodes that will hold them, while the write keeps reading its
+ * input.
  *
- * A holder that fails, or that is much slower than the others, is left behind. It gets no more blocks of the current
- * extents, and these are committed with this holder as pending. The holder then fetches or calculates the rest by itself.
- * So only holders that are needed for `copiesMin` can slow a write, and a small one only for seconds. If an extent has fewer whole copies than that at its
- * end, other nodes get it before the commit.
+ * `Copies` has one instance per write. It chooses holders, keeps one `HolderLink` per holder, and
+ * detects stragglers. `ExtentCopies` has one instance per extent, and tracks which holders have all
+ * of its blocks. A byte window shared by all writes bounds the memory in flight.
  *
- * A holder that makes room on its disk is not slow: the write waits for it.
+ * A write should not run at the speed of its slowest holder. A holder that fails or is much slower
+ * than the others is therefore dropped ("left behind"). It receives no more blocks of the current
+ * extents, which are committed with that holder marked as pending. The holder later fetches or
+ * reconstructs the missing data by itself. A holder is reported as confirmed only if it has the
+ * whole extent, or its whole slice, on disk.
+ *
+ * As a result, only the holders needed to reach `copiesMin` can slow a write down. For a small
+ * extent with a local copy, even those are replaced after a few seconds if a spare node is
+ * available. If a replicated extent ends up with fewer than `copiesMin` copies, it is sent to spare
+ * nodes before the commit.
+ *
+ * A holder that is freeing up disk space does not count as slow, and the write waits for it.
  */
 import type { CID } from 'multiformats/cid'
 import { batches, DpsError, freeMemory, Limit, raceSignal } from '../base/index.js'
@@ -32,27 +43,40 @@ import { HolderLink } from './holder-link.js'
 import type { WantedCopies } from './wanted-copies.js'
 
 /**
- * Slow holders may delay a put by this time, and by a tenth of its duration, before they are left
- * behind.
+ * Base time for which a slow holder may delay a put before it is dropped. A tenth of the put's
+ * elapsed time (`STRAGGLER_SHARE`) is added to it.
  */
 const STRAGGLER_TIMEOUT_MS = 250
 const STRAGGLER_SHARE = 0.1
-/** The same for a put that has filled the window. A holder may pause for this long while its disk takes earlier files. */
+/**
+ * Straggler timeout for a put that has filled the send window. A holder may pause this long while
+ * its disk catches up with earlier files.
+ */
 const LARGE_STRAGGLER_TIMEOUT_MS = 1000
 /**
- * The same under an erasure code. A holder that is only busy must not be left behind:
- * fewer nodes could fail when the put returns, and the holder would read all other slices to calculate its own.
+ * Straggler timeout for erasure-coded writes. It is longer because dropping a holder that is merely
+ * busy is expensive: the put would return with less redundancy, and the holder would have to read
+ * all other slices to reconstruct its own.
  */
 const CODED_STRAGGLER_TIMEOUT_MS = 5000
-/** A small extent waits this long for a holder that it needs, and that answers nothing. Then a spare node gets it, if there is one. */
+/**
+ * How long a small extent waits for a required holder that is not responding. After that, the
+ * extent is sent to a spare node, if there is one.
+ */
 const NEEDED_STRAGGLER_TIMEOUT_MS = 5000
-/** Interval at which the put checks whether a slow holder delays it. */
+/** Interval at which a put checks for slow holders. */
 const TICK_MS = 50
-/** Beyond this part of a file, holders sync their disks once at its end instead of after each message. */
+/**
+ * Size up to which holders sync an extent to disk after every message. Beyond it, they sync only
+ * once, at the end.
+ */
 const SYNCED_BYTES_MAX = 4 * 1024 * 1024
-/** Files that are sent to a spare node at the same time. Each one keeps up to 4 MiB in memory. */
+/**
+ * Maximum number of files that are resent to spare nodes concurrently. Each one buffers up to 4
+ * MiB.
+ */
 const REPEATED_AT_ONCE = 8
-/** The members are asked for this many blocks at once. */
+/** Number of blocks per query when asking which members already have them. */
 const ASKED_BLOCKS = 512
 
 export interface CopiesComponents {
@@ -62,7 +86,7 @@ export interface CopiesComponents {
   >
   network: Pick<FilesNetwork, 'store' | 'sync' | 'isMakingRoom' | 'membersWith' | 'openSession'>
   store: Pick<ChunkStore, 'put' | 'get' | 'has' | 'barrier'> & { room?: RoomQueue | undefined }
-  /** Limits the memory for chunks that all writes together are sending to holders. */
+  /** Limits the memory used by chunks in flight to holders, across all writes. */
   window: ByteWindow
   /** Peer id of this node. */
   peerId: string
@@ -74,15 +98,18 @@ export interface CopiesInit {
   wanted: WantedCopies
   /** See `WriteInit.isBatch`. */
   isBatch?: boolean | undefined
-  /** For the logs of the holders. */
+  /** Request ids to include in the holders' log messages. */
   ids?: RequestIds
   signal: AbortSignal
 }
 
 interface ExtentCopiesInit {
-  /** Whether this node gets a whole copy. Then an error of its disk fails the write. */
+  /** Whether this node stores a full copy. If so, a local disk error fails the write. */
   isOwn: boolean
-  /** False if the copy on this node doesn't count, because it is a part-time node or a witness. */
+  /**
+   * False if the local copy doesn't count towards redundancy, because this node is a part-time node
+   * or a witness.
+   */
   isSelfCounted?: boolean
   code?: ErasureCode
   onBytes?(bytes: number): void
@@ -93,19 +120,22 @@ interface SpareCopy {
   isComplete: boolean
 }
 
-/** The copies of one write. Call `close` at its end. */
+/**
+ * Replicates the extents of one write to their holders, and drops holders that are too slow. Call
+ * `close` when the write is done.
+ */
 export class Copies {
   readonly components: CopiesComponents
   readonly init: CopiesInit
   readonly #links = new Map<string, HolderLink>()
-  /** Extents whose holders the write is waiting for. */
+  /** Extents that have been sent completely and are waiting for their holders to confirm. */
   readonly #ending = new Set<ExtentCopies>()
-  /** Unfinished extents of which this node has no copy, so that they depend on their other holders. */
+  /** Unfinished extents without a local copy, which depend entirely on their other holders. */
   readonly #elsewhere = new Set<ExtentCopies>()
-  /** Extents with a copy on this node that may be waiting for another holder. */
+  /** Extents with a local copy that may be waiting for another holder. */
   readonly #watched = new Set<ExtentCopies>()
   readonly #repeated = new Limit(REPEATED_AT_ONCE)
-  /** One element for each message that waits for room in the window. */
+  /** One element per message that is waiting for capacity in the send window. */
   readonly #waitingForRoom = new Set<{ extent: ExtentCopies }>()
   #isLarge = false
   readonly #startedMs = performance.now()
@@ -118,9 +148,11 @@ export class Copies {
   }
 
   /**
-   * Begins whole copies, one of them on this node. Small files that follow each other get the same holders.
+   * Starts a replicated extent with one of its copies on this node. Consecutive small files get the
+   * same holders.
    *
-   * @param having peer ids of nodes that have most of the blocks already. They are preferred if they may get new files
+   * @param having peer ids of nodes that already have most of the blocks. They are preferred if
+   *   they can accept new files
    */
   beginOwn(having: readonly string[] = []): ExtentCopies {
     const { holderChoice, peerId: self } = this.components
@@ -133,11 +165,15 @@ export class Copies {
     return this.#copiesAt(holders, { isOwn: true, isSelfCounted, onBytes })
   }
 
-  /** Begins whole copies on any nodes. */
+  /**
+   * Starts a replicated extent whose holders are chosen from all nodes. This node is not
+   * necessarily one of them.
+   */
   beginSpread(): ExtentCopies {
     const { holderChoice, peerId: self } = this.components
     const { wanted } = this.init
-    // A node keeps a chunk that it has already, also a damaged one. Only this node reads its own before.
+    // A node keeps a chunk that it already has, even if it is corrupt. Only this node reads, and so
+    // verifies, its own chunks first.
     if (wanted.isRewrite && wanted.copies === 1) return this.beginOwn()
     const holders = holderChoice.spread(wanted)
     if (!holders.some(({ isUsed }) => isUsed)) return this.beginOwn()
@@ -145,7 +181,10 @@ export class Copies {
     return this.#copiesAt(others, { isOwn: others.length < holders.length })
   }
 
-  /** Begins the slices of an extent. Undefined if the policy has no erasure code, or if too few nodes can take a slice. */
+  /**
+   * Starts an erasure-coded extent. Returns undefined if the policy has no erasure code, or if too
+   * few nodes can store a slice.
+   */
   beginCoded(): ExtentCopies | undefined {
     const { wanted } = this.init
     const { code, copiesMin } = wanted
@@ -180,7 +219,10 @@ export class Copies {
     return link
   }
 
-  /** This node as the holder of a slice. Its disk may fail or be slow like any other. */
+  /**
+   * Adapts the local store to the network interface, so that this node can hold a slice like any
+   * other holder. Its disk can likewise fail or be slow.
+   */
   #ownDisk(): Pick<FilesNetwork, 'store' | 'sync'> {
     const { store } = this.components
     const { leases } = this.init
@@ -192,11 +234,11 @@ export class Copies {
   }
 
   /**
-   * Sends contents to one more node.
+   * Sends a full copy of the given objects to one spare node.
    *
-   * @param holders peer ids of other nodes that have them
-   * @param tried peer ids of spare nodes that have failed
-   * @returns undefined if no other node can take them
+   * @param holders peer ids of other nodes that already have the objects
+   * @param tried peer ids of spare nodes that have already failed
+   * @returns undefined if no other node can store them
    */
   sendToSpare(
     cids: readonly CID[],
@@ -218,7 +260,7 @@ export class Copies {
           }
         }
       }
-      // Other extents must not leave this holder behind.
+      // Prevent other extents from dropping this holder.
       this.#elsewhere.add(copy)
       try {
         for await (const run of loadedRuns(blocks())) {
@@ -232,7 +274,10 @@ export class Copies {
     })
   }
 
-  /** Waits until the window has room for these bytes. Returns undefined if the write was cancelled. */
+  /**
+   * Reserves bytes in the send window, waiting if it is full. Returns the release function, or
+   * undefined if the write was canceled.
+   */
   async room(extent: ExtentCopies, bytes: number): Promise<(() => void) | undefined> {
     const waiting = { extent }
     this.#waitingForRoom.add(waiting)
@@ -245,7 +290,10 @@ export class Copies {
     }
   }
 
-  /** Resolves when the work is done, and counts the time for which `extent` waits for slow holders. */
+  /**
+   * Waits for an extent's remaining work. Meanwhile, the time that the extent spends waiting for
+   * slow holders counts towards their straggler timeout.
+   */
   async ending(extent: ExtentCopies, work: Promise<unknown>): Promise<void> {
     this.#ending.add(extent)
     await work
@@ -253,11 +301,15 @@ export class Copies {
     this.#elsewhere.delete(extent)
   }
 
-  /** Call it when an extent with a copy on this node begins to wait for a holder. */
+  /**
+   * Starts monitoring an extent for unresponsive holders. Call it when an extent with a local copy
+   * begins to wait for a holder.
+   */
   watch(extent: ExtentCopies): void {
     this.#watched.add(extent)
   }
 
+  /** Stops monitoring for slow holders and aborts all transfers that are still in flight. */
   close(): void {
     this.#isClosed = true
     clearInterval(this.#timer)
@@ -293,12 +345,16 @@ export class Copies {
   #leaveSlow(link: HolderLink, delayMs: number): void {
     this.components.log.info({ peer: link.peerId, delay_ms: delayMs }, 'a holder is too slow')
     link.dropReplica()
-    // One that takes so long is not merely busy.
+    // A holder that takes this long is more than just busy.
     if (delayMs > NEEDED_STRAGGLER_TIMEOUT_MS) this.components.holderChoice.avoid(link.peerId)
     else this.components.holderChoice.avoidSlow(link.peerId)
   }
 
-  /** While other nodes are avoided, only as many holders are used as are needed. One of them may then fall silent. */
+  /**
+   * Drops an unresponsive required holder of a small extent if a spare node can replace it. This
+   * matters while other nodes are being avoided, because the write then uses only the minimum
+   * number of holders.
+   */
   #replaceSilent(extent: ExtentCopies): void {
     if (!extent.isWaiting) this.#watched.delete(extent)
     for (const link of extent.waiting()) {
@@ -314,20 +370,23 @@ export class Copies {
     return [...this.#elsewhere].some((extent) => extent.needs(link))
   }
 
-  /** The peer ids of these nodes, and of those that have failed in this write. */
+  /**
+   * Returns the peer ids that can't serve as spares: the given ones, plus all nodes that have
+   * failed during this write.
+   */
   #unfit(peerIds: readonly string[]): string[] {
     const failed = [...this.#links.values()].filter(({ failure }) => failure !== undefined)
     return [...peerIds, ...failed.map((link) => link.peerId)]
   }
 
-  /** Returns the holders that delay an extent, although it could continue without them. */
+  /** Returns the holders that are delaying an extent that could proceed without them. */
   #delaying(): Set<HolderLink> {
     const delaying = new Set<HolderLink>()
     for (const extent of this.#ending) {
       if (extent.copies < this.init.wanted.copiesMin) continue
       for (const link of extent.waiting()) delaying.add(link)
     }
-    // Messages of any extent may fill the window.
+    // The window may be filled by messages of any extent.
     const links = [...this.#links.values()].filter(({ isBehind }) => !isBehind)
     const waitingBytes = links.map((link) => link.waitingBytes).sort((a, b) => a - b)
     const lagBytes = this.components.window.sizeBytes / 2
@@ -339,32 +398,40 @@ export class Copies {
   }
 }
 
-/** The whole copies or the slices of one extent. */
+/**
+ * Sends one extent to its holders, as full copies or as erasure-coded slices, and tracks which
+ * holders have all of their data.
+ */
 export class ExtentCopies {
   readonly isOwn: boolean
   readonly code: ErasureCode | undefined
-  /** The number of holders that `copiesMin` needs besides this node's whole copy. */
+  /** The number of holders needed to reach `copiesMin`, not counting this node's full copy. */
   readonly linksNeeded: number
-  /** The bytes that this node didn't have before, if it gets a whole copy. */
+  /**
+   * The number of bytes that this node did not already have. Counted only if it stores a full copy.
+   */
   newBytes = 0
   readonly #write: Copies
   readonly #lease: ExtentLease
-  /** Under an erasure code, one for each slice. */
+  /** The links to the holders. With an erasure code, there is one per slice. */
   #links: readonly HolderLink[]
   readonly #isSelfCounted: boolean
   readonly #onBytes: ExtentCopiesInit['onBytes']
-  /** Number of messages for each holder that it has not answered yet. */
+  /** Number of unacknowledged messages per holder. */
   readonly #waiting = new Map<HolderLink, number>()
-  /** Holders that lack a part of the extent. */
+  /** Holders that are missing part of the extent. */
   readonly #lacking = new Set<HolderLink>()
   readonly #sending = new Set<Promise<void>>()
   /**
-   * Holders that must sync their disks at the end. This includes those that got no message, because their chunks may be
-   * from another write that has not ended.
+   * Holders that must sync to disk at the end. This includes holders that were sent nothing,
+   * because their existing chunks may come from another write that is still in progress.
    */
   readonly #unsynced: Map<HolderLink, Unsynced>
   #addedBytes = 0
-  /** Chunks that are still on their way to nodes that the write waits for. */
+  /**
+   * Provides backpressure by limiting the messages that the required holders have not acknowledged
+   * yet.
+   */
   readonly #backlog = new ConcurrencyLimit()
 
   constructor(
@@ -386,12 +453,12 @@ export class ExtentCopies {
     for (const link of links) if (link.isBehind) this.#lacking.add(link)
   }
 
-  /** The number of nodes that must fail before the blocks that have arrived so far can't be read. */
+  /** The number of nodes that would have to fail to make the blocks delivered so far unreadable. */
   get copies(): number {
     return this.#copiesOn(this.#live().filter((link) => !this.#waiting.has(link)))
   }
 
-  /** False once too many holders have failed. */
+  /** False once so many holders have failed that the extent cannot be read. */
   get isReadable(): boolean {
     return this.isOwn || this.#copiesOn(this.#live()) > 0
   }
@@ -406,27 +473,30 @@ export class ExtentCopies {
     return this.#links.filter((link) => !this.#lacking.has(link))
   }
 
-  /** The peer ids of the other nodes that have all blocks so far, or are receiving them. */
+  /**
+   * The peer ids of the linked holders that have received, or are still receiving, all blocks so
+   * far.
+   */
   get holders(): string[] {
     return this.#live().map(({ peerId }) => peerId)
   }
 
-  /** Whether sending it again costs little. */
+  /** Whether the extent is small enough to be resent cheaply. */
   get isSmall(): boolean {
     return this.#addedBytes <= SYNCED_BYTES_MAX
   }
 
-  /** Whether the extent would have fewer copies than `copiesMin` without this holder. */
+  /** Checks whether the extent would fall below `copiesMin` without this holder. */
   needs(link: HolderLink): boolean {
     const left = this.#live().filter(({ isBehind }) => !isBehind)
     return left.includes(link) && left.length <= this.linksNeeded
   }
 
-  /** The reason why there are fewer copies than wanted. */
+  /** Explains, for error messages, why the extent has fewer copies than requested. */
   get problem(): string {
     const link = this.#failed
     if (link?.failure === undefined) return 'no other node can take files'
-    // Not every caller may know the vault.
+    // Hide the original message, because not every caller is allowed to know about the vault.
     const why = link.failure.reason === 'OVERFLOW_AWAY' ? 'its disk is full' : link.failure.message
     return `${this.#write.components.holderChoice.nameOf(link.peerId)}: ${why}`
   }
@@ -435,20 +505,22 @@ export class ExtentCopies {
     return this.#links.find((link) => link.failure !== undefined)
   }
 
+  /** Whether any holder has unacknowledged messages for this extent. */
   get isWaiting(): boolean {
     return this.#waiting.size > 0
   }
 
-  /** The holders that are not done yet. */
+  /** Returns the holders that have unacknowledged messages for this extent. */
   waiting(): Iterable<HolderLink> {
     return this.#waiting.keys()
   }
 
   /**
-   * Sends blocks to all holders of whole copies. Resolves as soon as the caller may go on and reuse the bytes.
+   * Sends blocks to all holders of a replicated extent. Resolves as soon as the caller may continue
+   * and reuse the buffers.
    *
-   * @param blocks `having`: the peer ids of other nodes that have a block already
-   * @throws the error of this node's disk; UNAVAILABLE or RESOURCE_EXHAUSTED if no holder is left
+   * @param blocks each block's `having` lists the peer ids of other nodes that already have it
+   * @throws the local disk's error; UNAVAILABLE or RESOURCE_EXHAUSTED if no holder is left
    */
   async add(blocks: readonly (NewChunk & { having?: readonly string[] })[]): Promise<void> {
     const { components, init } = this.#write
@@ -465,7 +537,10 @@ export class ExtentCopies {
     await sending
   }
 
-  /** Like {@link add}, for copies of which one is on this node. Loads only the blocks that a holder lacks. */
+  /**
+   * Loads blocks and sends them with {@link add}, skipping those that all holders already have.
+   * Requires an extent with a local copy.
+   */
   async addUnloaded(blocks: AsyncIterable<UnloadedBlock> | Iterable<UnloadedBlock>): Promise<void> {
     const { components, init } = this.#write
     const { store, network } = components
@@ -482,7 +557,7 @@ export class ExtentCopies {
         const members = isLacking([]) ? await network.membersWith(cids, { signal }) : []
         for (const [i, block] of some.entries()) {
           const having = members[i] ?? []
-          // A rewrite reads them all, because it releases the other copies.
+          // A rewrite reads every block, because it will release the other copies.
           if (init.wanted.isRewrite || !here[i] || isLacking(having)) yield { ...block, having }
         }
       }
@@ -490,12 +565,18 @@ export class ExtentCopies {
     for await (const run of loadedRuns(needed())) await this.add(run)
   }
 
-  /** Like {@link add}, for the holders of slices. */
+  /**
+   * Sends each slice's blocks to its holder. This is the erasure-coded counterpart of {@link add}.
+   */
   addSlices(blocks: SliceBlocks): Promise<void> {
     return this.#send([...new Set(blocks.flat())], () => blocks)
   }
 
-  /** @param divide returns the blocks for each holder. It gets all blocks, in memory that the caller doesn't reuse */
+  /**
+   * Sends blocks to the remaining holders, subject to backpressure.
+   * @param divide returns the blocks for each holder. It receives all blocks, in buffers that the
+   *   caller won't reuse
+   */
   async #send(
     blocks: readonly NewChunk[],
     divide: (own: readonly NewChunk[]) => readonly (readonly NewChunk[])[],
@@ -525,14 +606,14 @@ export class ExtentCopies {
     const sending: Promise<void> = Promise.all(answers)
       .then((areStored) => {
         release()
-        // A holder that was left behind may still get the rest of a message.
+        // The buffers may still be in use for the rest of a message to a dropped holder.
         if (areStored.includes(false)) return
         for (const [i, block] of own.entries()) if (block !== blocks[i]) freeMemory(block.bytes)
       })
       .finally(() => this.#sending.delete(sending))
     this.#sending.add(sending)
     this.#backlog.add(enough(answers, this.linksNeeded))
-    // A write that was cancelled doesn't wait for holders that no longer answer.
+    // A canceled write must not wait for unresponsive holders.
     await raceSignal(this.#backlog.acquire(), signal).catch(() => {})
   }
 
@@ -562,7 +643,7 @@ export class ExtentCopies {
     return isStored
   }
 
-  /** Waits until all holders that were not left behind have all blocks on their disks. */
+  /** Waits until every holder that has not been dropped has all of its blocks on disk. */
   async sync(): Promise<void> {
     this.#write.init.leases.noteFull(this)
     const syncs = [...this.#unsynced]
@@ -572,11 +653,14 @@ export class ExtentCopies {
   }
 
   /**
-   * Like {@link sync}. Returns all holders, beginning with this node if it has a whole copy. If that doesn't count, it
-   * is only a holder while no other node has the extent.
+   * Finishes the extent: waits as {@link sync} does, and returns all holders with their state. This
+   * node comes first if it has a full copy. If its copy doesn't count towards redundancy, it is
+   * listed only when no other node has the extent.
    *
-   * @param cids the contents in the extent. Spare nodes get whole copies of them if too many holders have failed
-   * @throws UNAVAILABLE or RESOURCE_EXHAUSTED if the extent can't be read from the holders that are left
+   * @param cids the objects in the extent. If too many holders have failed, full copies of them are
+   *   sent to spare nodes
+   * @throws UNAVAILABLE or RESOURCE_EXHAUSTED if the remaining holders are not enough to read the
+   *   extent
    */
   async end(cids: readonly CID[]): Promise<PlacedHolder[]> {
     await this.sync()
@@ -588,7 +672,7 @@ export class ExtentCopies {
     const isNeeded = this.#isSelfCounted || this.#live().length === 0
     const { peerId, holderChoice } = this.#write.components
     const holders: PlacedHolder[] = isNeeded ? [{ peerId, state: 'confirmed' }, ...others] : others
-    // The leader adds the slices of part-time nodes later.
+    // For erasure-coded extents, the leader assigns slices to part-time nodes later.
     for (const extra of this.code === undefined ? holderChoice.partTimeNodes() : []) {
       if (holders.every((each) => each.peerId !== extra))
         holders.push({ peerId: extra, state: 'pending' })
@@ -618,7 +702,9 @@ function nothingYet(): Unsynced {
   return { runIds: new Set() }
 }
 
-/** Resolves when this number of answers are true, or when there are no further answers. */
+/**
+ * Resolves once `needed` of the promises have resolved to true, or once all of them have resolved.
+ */
 function enough(answers: readonly Promise<boolean>[], needed: number): Promise<void> {
   return new Promise((resolve) => {
     let missing = needed

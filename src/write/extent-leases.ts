@@ -1,7 +1,10 @@
 /**
- * Lets a write be larger than the disks that it passes. With an overflow vault, only committed chunks can move there, and
- * their space comes back only if no lease has them. So extents are small enough for the disks, and have leases of their
- * own, which end with their commit. Without such a vault, all extents have the lease of the write.
+ * Allows a write to be larger than the disks that it passes through.
+ *
+ * Only committed chunks can move to an overflow vault, and their space is reclaimed only once no
+ * lease protects them. So if there is an overflow vault, extents are sized to fit the disks and get
+ * their own leases, which are released when the extents are committed. Without one, all extents
+ * share the write's lease.
  */
 import {
   EXTENT_BYTES,
@@ -14,16 +17,22 @@ import type { FilesNetwork } from '../read/index.js'
 import type { Lease } from '../store/index.js'
 import type { LocalPlacements } from './local-placements.js'
 
-/** The growing extents of one node's writes share this part of the room. Other nodes send theirs to the same disks. */
+/**
+ * Fraction of the smallest node's capacity that all of this node's growing extents may use
+ * together. Other nodes send their extents to the same disks.
+ */
 const GROWING_SHARE = 1 / 8
-/** Extents are not made smaller than this. Smaller ones share a lease until they have this size together. */
+/**
+ * Lower bound for the size at which an extent is considered full. Smaller extents share a lease
+ * until their combined size reaches half of this.
+ */
 const EXTENT_BYTES_MIN = EXTENT_BYTES / 16
 
 export interface ExtentLeasesComponents {
   metadata: Pick<MetadataClient, 'read'>
   placementSync: Pick<LocalPlacements, 'release'>
   network: Pick<FilesNetwork, 'release'>
-  /** The large extents of all writes of this node that still get chunks. */
+  /** The large extents that are still receiving chunks, across all writes on this node. */
   growing: Set<object>
   /** Peer id of this node. */
   peerId: string
@@ -35,32 +44,42 @@ export interface ExtentLeasesInit {
   name: string
   /** The write's lease on this node. */
   lease: Lease
-  /** The room of the smallest node. Undefined without an overflow vault. */
+  /** The capacity of the smallest node, in bytes. Undefined if there is no overflow vault. */
   roomBytes: number | undefined
 }
 
-/** Protects the chunks of some extents until their commit. */
+/**
+ * A lease that protects the chunks of one or more extents from garbage collection until they are
+ * committed.
+ */
 export interface ExtentLease {
-  /** Its name on other holders. */
+  /** The name of the lease on other holders. */
   readonly name: string
   readonly here: Lease
-  /** The nodes that have got chunks. Undefined if the lease ends only with the write. */
+  /**
+   * The nodes that have received chunks under this lease. Undefined if the lease lasts for the
+   * whole write.
+   */
   readonly peerIds?: Set<string>
   bytes: number
-  /** The number of its extents that are not committed. */
+  /** The number of extents under this lease that are not committed yet. */
   extents: number
 }
 
+/**
+ * Assigns leases to the extents of one write, and releases each lease once all of its extents are
+ * committed.
+ */
 export class ExtentLeases {
   readonly #components: ExtentLeasesComponents
   readonly #init: ExtentLeasesInit
-  /** The lease that the next extent gets. */
+  /** The lease that will be assigned to the next extent. */
   #current: ExtentLease | undefined
   #opened = 0
   readonly #open = new Map<string, ExtentLease>()
-  /** The extents that wait for their commit, by the lists of their holders. */
+  /** The extents that are waiting to be committed, keyed by the identity of their holder lists. */
   readonly #ended = new WeakMap<readonly PlacedHolder[], { lease: ExtentLease; contents: number }>()
-  /** Leases that have ended, and that some holders still have. */
+  /** Leases that have been released, but whose holders could not all be notified yet. */
   readonly #untold = new Set<ExtentLease>()
   readonly #growing = new Set<object>()
   #isClosed = false
@@ -70,14 +89,14 @@ export class ExtentLeases {
     this.#init = init
   }
 
-  /** The size at which an extent is full now. */
+  /** The size, in bytes, at which an extent is currently considered full. */
   get extentBytes(): number {
     const { roomBytes = Number.POSITIVE_INFINITY } = this.#init
     const share = (GROWING_SHARE * roomBytes) / Math.max(1, this.#components.growing.size)
     return Math.max(EXTENT_BYTES_MIN, Math.min(EXTENT_BYTES, share))
   }
 
-  /** Returns the lease of a new extent. */
+  /** Returns the lease for a new extent. */
   take(): ExtentLease {
     const { name, lease, roomBytes } = this.#init
     if (roomBytes === undefined) return { name, here: lease, bytes: 0, extents: 1 }
@@ -90,12 +109,15 @@ export class ExtentLeases {
     return this.#current
   }
 
-  /** The lease on this node that has this name on other holders. */
+  /** Returns the local lease that corresponds to a lease name used on other holders. */
   named(name: string): Lease {
     return this.#open.get(name)?.here ?? this.#init.lease
   }
 
-  /** Call it when an extent gets chunks. @param extentBytes its size with them */
+  /**
+   * Records that `bytes` were added to an extent.
+   * @param extentBytes the extent's size, including those bytes
+   */
   noteBytes(lease: ExtentLease, extent: object, bytes: number, extentBytes: number): void {
     if (lease.peerIds === undefined || this.#isClosed) return
     lease.bytes += bytes
@@ -105,17 +127,23 @@ export class ExtentLeases {
     this.#components.growing.add(extent)
   }
 
-  /** Call it when an extent gets no more chunks. */
+  /** Records that an extent will receive no more chunks. */
   noteFull(extent: object): void {
     if (this.#growing.delete(extent)) this.#components.growing.delete(extent)
   }
 
-  /** Call it with the list of holders that the commits of an extent's contents will name. */
+  /**
+   * Records that an extent is finished and waiting to be committed. `holders` must be the same
+   * array that is later passed to `noteKept`.
+   */
   noteEnded(lease: ExtentLease, holders: readonly PlacedHolder[], contents: number): void {
     if (lease.peerIds !== undefined) this.#ended.set(holders, { lease, contents })
   }
 
-  /** Call it when the cluster keeps a content. */
+  /**
+   * Records that the cluster has committed an object. Once everything under a lease is committed
+   * and the lease is no longer used for new extents, it is released.
+   */
   noteKept(written: WrittenContent): void {
     if (!('holders' in written)) return
     const extent = this.#ended.get(written.holders)
@@ -124,21 +152,28 @@ export class ExtentLeases {
     if (--lease.extents === 0 && lease !== this.#current) void this.#release(lease)
   }
 
+  /**
+   * Stops counting this write's extents as growing. Any remaining leases are released along with
+   * the write's own lease.
+   */
   close(): void {
     this.#isClosed = true
     for (const extent of this.#growing) this.noteFull(extent)
   }
 
-  /** Never rejects. What it can't release ends with the write. */
+  /**
+   * Releases a lease on this node and on its holders. Never rejects: anything that can't be
+   * released now is released when the write ends.
+   */
   async #release(lease: ExtentLease): Promise<void> {
     const { metadata, placementSync, log } = this.#components
     this.#open.delete(lease.name)
-    // A holder that was away may be back.
+    // Retry earlier releases too, because an offline holder may be back.
     const leases = [...this.#untold, lease]
     this.#untold.clear()
     for (const each of leases) void this.#tell(each)
     try {
-      // This node must have heard of the commit, so that it keeps the chunks for that reason.
+      // This node must apply the commit first, so that it keeps the chunks once the lease is gone.
       await metadata.read()
       placementSync.release(lease.here)
     } catch (err) {

@@ -1,4 +1,7 @@
-/** Sends the blocks of one new extent to its holders: as whole copies, or erasure coded while they arrive. */
+/**
+ * Sends the blocks of one new extent to its holders, either as full copies or erasure-coded on the
+ * fly.
+ */
 import type { CID } from 'multiformats/cid'
 import type { Random } from '../base/index.js'
 import {
@@ -13,12 +16,21 @@ import type { NewChunk } from '../store/index.js'
 import { withOwnBytes } from './blocks.js'
 import type { ExtentCopies } from './copies.js'
 
-/** Under an erasure code, a file up to this size gets whole copies. It is coded later, together with others. */
+/**
+ * Maximum size of a file that is initially replicated even under an erasure-coding policy. Such
+ * files are erasure-coded later, together with others.
+ */
 export const SMALL_BYTES = 4 * 1024 * 1024
-/** Slices must take at most this part of the space of whole copies. Otherwise they are not worth the work. */
+/**
+ * Maximum size of the slices as a fraction of the size of full copies. Above it, erasure coding is
+ * not worth the effort.
+ */
 const SPACE_SHARE_MAX = 0.8
 
-/** Whether these chunks fill a stripe, and their slices save space. */
+/**
+ * Checks whether erasure coding is worthwhile for these chunks: they fill at least one stripe, and
+ * the slices are sufficiently smaller than full copies.
+ */
 export function savesSpace(code: ErasureCode, chunks: readonly StripedChunk[]): boolean {
   const sizeBytes = chunks.reduce((sum, chunk) => sum + chunk.sizeBytes, 0)
   const spaceMax = SPACE_SHARE_MAX * DEFAULT_COPIES * sizeBytes
@@ -26,29 +38,39 @@ export function savesSpace(code: ErasureCode, chunks: readonly StripedChunk[]): 
 }
 
 export interface ExtentWriterInit {
-  /** Chooses the holders. Called once. @param isLarge false if the extent is too small to be coded by itself */
+  /**
+   * Chooses the extent's holders. Called once.
+   * @param isLarge false if the extent is too small to be erasure-coded on its own
+   */
   open(isLarge: boolean): ExtentCopies
-  /** The code that a large extent gets. Then the holders depend on the size, and the first blocks wait in memory. */
+  /**
+   * The erasure code to use if the extent turns out to be large. If set, the choice of holders
+   * depends on the size, so the first blocks are buffered in memory.
+   */
   code?: ErasureCode | undefined
   random: Random
   signal: AbortSignal
 }
 
-/** An extent whose blocks are on the disks of its confirmed holders. On this node they may still need a barrier. */
+/**
+ * A finished extent whose blocks are on the disks of its confirmed holders. On this node, they may
+ * still need a write barrier.
+ */
 export interface EndedExtent {
   written: WrittenExtent
-  /** Whether this node has a whole copy. */
+  /** Whether this node has a full copy. */
   isOwn: boolean
-  /** The number of nodes that must fail before it can't be read. */
+  /** The number of nodes that would have to fail to make the extent unreadable. */
   copies: number
-  /** The reason why that number isn't larger. */
+  /** Explains, for error messages, why `copies` is not higher. */
   problem: string
 }
 
+/** Writes one extent. Add its blocks with `add`, and then call `end` to wait for the holders. */
 export class ExtentWriter {
-  /** In the order in which they were added. */
+  /** The extent's chunks, in the order in which they were added. */
   readonly chunks: StripedChunk[] = []
-  /** The size of the chunks. */
+  /** The total size of the chunks added so far. */
   sizeBytes = 0
   readonly #init: ExtentWriterInit
   readonly #manifests = new Map<string, Uint8Array>()
@@ -62,16 +84,21 @@ export class ExtentWriter {
     this.#init = init
   }
 
-  /** The bytes that were not stored before. If this node doesn't get them all, they all count. */
+  /**
+   * The number of bytes that were not already stored. If this node has no full copy, all bytes
+   * count as new.
+   */
   get newBytes(): number {
     return this.#copies?.isOwn ? this.#copies.newBytes : this.sizeBytes
   }
 
   /**
-   * Resolves when the caller may reuse the bytes. Calls may overlap.
+   * Adds blocks to the extent, and resolves when the caller may reuse their buffers. Calls may
+   * overlap.
    *
-   * @param blocks each chunk may only be added once
-   * @throws the error of this node's disk, if it gets a whole copy; UNAVAILABLE if too few holders are left
+   * @param blocks each chunk must be added only once
+   * @throws the local disk's error, if this node stores a full copy; UNAVAILABLE if too few holders
+   *   are left
    */
   add(blocks: readonly NewChunk[]): Promise<void> {
     const added = blocks.filter(({ digest, kind, bytes }) => {
@@ -94,24 +121,30 @@ export class ExtentWriter {
     return Promise.resolve()
   }
 
-  /** Like {@link add}, for the last blocks of a segment. It doesn't wait for others if it can be coded by itself. */
+  /**
+   * Adds the final blocks of a segment, as {@link add} does. If that saves space, the segment is
+   * erasure-coded right away instead of later with other small files.
+   */
   addLastOfSegment(blocks: readonly NewChunk[]): Promise<void> {
     const { code } = this.#init
     if (code !== undefined && savesSpace(code, this.chunks)) this.#open(true)
     return this.add(blocks)
   }
 
-  /** Sends the blocks that wait. Call it when no further chunks follow. */
+  /** Sends any buffered blocks and waits for pending `add` calls. Call it after the last chunk. */
   async flush(): Promise<void> {
     if (this.#copies === undefined) await this.#send([])
     await Promise.all(this.#adding)
   }
 
   /**
-   * Waits until the holders have everything, except those that were left behind. Further calls have the same result.
+   * Finishes the extent, and waits until all holders that were not dropped have stored it. Repeated
+   * calls return the same result.
    *
-   * @param contents the contents in the extent. Spare nodes get them if too many holders have failed
-   * @throws UNAVAILABLE or RESOURCE_EXHAUSTED if the extent can't be read from the holders that are left
+   * @param contents the objects in the extent. If too many holders have failed, they are sent to
+   *   spare nodes
+   * @throws UNAVAILABLE or RESOURCE_EXHAUSTED if the remaining holders are not enough to read the
+   *   extent
    */
   end(contents: readonly CID[]): Promise<EndedExtent> {
     this.#ended ??= this.#end(contents)
@@ -146,7 +179,7 @@ export class ExtentWriter {
     const adding =
       this.#encoder?.add(chunks()).then((shards) => copies.addSlices(shards)) ?? copies.add(blocks)
     this.#adding.add(adding)
-    // One that has failed stays, so that the extent can't be ended.
+    // A failed promise stays in the set, so that the extent can't be finished.
     adding.then(
       () => this.#adding.delete(adding),
       () => {},
@@ -155,6 +188,7 @@ export class ExtentWriter {
   }
 }
 
+/** Combines a finished extent's placement and its replication status into an `EndedExtent`. */
 export function endedOf(
   { isOwn, copies, problem }: ExtentCopies,
   written: WrittenExtent,

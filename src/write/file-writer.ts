@@ -1,9 +1,24 @@
 /**
- * Divides one file into extents while its chunks arrive.
+ * Splits one file into extents as its chunks arrive.
  *
- * A file that fits into one extent is kept as it is. Otherwise each full extent becomes a segment at once, so no node
- * needs room for the whole file. A file that is made of others shares their segments, and only its new chunks are sent.
- * It also shares cold contents, whose chunks stay in their vault.
+ * A file that fits into one extent is stored as a single object. For a larger file, each full
+ * extent is committed as a segment right away, so no node needs enough free space for the whole
+ * file. At most one segment is committed in the background while the next one fills. Finally, an
+ * index is written that contains the file's manifests and maps its byte ranges to segments. Until
+ * the file itself is committed, the write transaction keeps its segments alive. Files that must be
+ * whole on each holder (`WantedCopies.isWhole`) are never split.
+ *
+ * A file derived from existing files, such as an edited version or an upload in parts, shares their
+ * segments, and only its new chunks are sent. This also works for data in cold storage, whose
+ * chunks stay in the vault. A chunk that repeats within the file is sent only once.
+ *
+ * The number of segments per file is limited. Extents therefore grow as the file grows, and
+ * segments of which the file uses very little are rewritten instead of shared once there are too
+ * many.
+ *
+ * A source can move to cold storage and release its segments while the file is being written. The
+ * transaction takes its own reference to such segments, and if it is too late for that, the file is
+ * planned again.
  */
 
 import type { CID } from 'multiformats/cid'
@@ -47,52 +62,80 @@ import type { ExtentCopies } from './copies.js'
 import { type EndedExtent, type ExtentWriter, endedOf } from './extent-writer.js'
 import { checkCopies, mayStayCold, type WantedCopies } from './wanted-copies.js'
 
-/** After this many extents of a file, the next ones are twice as large. So a file can have over 80 TiB. */
+/**
+ * Number of extents after which a file's extent size doubles. This allows files of more than 80
+ * TiB.
+ */
 const EXTENTS_PER_SIZE = 1024
-/** If a file could share more segments, it shares only half as many, and the other chunks are written anew. */
+/**
+ * Maximum number of segments that a file shares with its sources. Above it, the file shares only
+ * half this many, and the remaining chunks are rewritten.
+ */
 const SHARED_MAX = SEGMENTS_MAX - 1000
 /**
- * Each change in place adds a segment. When a file needs less than `TINY_BYTES` of more than `TINY_MAX` segments, the
- * next change takes their chunks along. Otherwise each commit would take longer than the one before. Cold ones are not
- * fetched for that: their file follows them into the vault, and then has no segments.
+ * A segment is tiny if a file uses fewer than this many of its bytes. Every in-place edit adds a
+ * segment, so once a file has more than `TINY_MAX` tiny segments, the next edit rewrites their
+ * chunks. Otherwise each commit would be slower than the last. Cold segments are not fetched for
+ * this, because their file will follow them into the vault and then has no segments.
  */
 const TINY_BYTES = EXTENT_BYTES / 32
 const TINY_MAX = 16
-/** A file is planned at most so often, while its sources become cold. */
+/** Maximum number of attempts to plan a file while its sources keep moving to cold storage. */
 const PLANS_MAX = 16
 
-/** What a file needs of its write. */
+/** The services that a `FileWriter` needs from its write. */
 export interface FileWriterComponents {
   wanted: WantedCopies
-  /** The size at which an extent is full now. At most `EXTENT_BYTES`. */
+  /** Returns the size at which an extent is currently considered full. At most `EXTENT_BYTES`. */
   extentBytes(): number
-  /** @param isFirst whether it is the first extent of its file */
+  /**
+   * Starts a new extent.
+   * @param isFirst whether it is the file's first extent
+   */
   beginExtent(isFirst: boolean): ExtentWriter
-  /** Begins whole copies, one of them on this node. @param near nodes that have most of the blocks */
+  /**
+   * Starts a replicated extent with one of its copies on this node.
+   * @param near nodes that already have most of the blocks
+   */
   beginCopies(near: readonly string[]): ExtentCopies
-  /** Resolves when the cluster keeps them. */
+  /** Adds segments to the write transaction, and resolves once the cluster has committed them. */
   addSegments(segments: readonly NewSegment[]): Promise<void>
-  /** Loads from this disk, or from the holders of this content. */
+  /**
+   * Returns a function that loads blocks from the local disk, or else from the holders of `root`.
+   */
   loader(root: CID): LoadManifest
-  /** @param options.stale @default true */
+  /**
+   * Returns a view of the replicated state.
+   * @param options.stale whether a stale read is acceptable
+   * @default true
+   */
   view(options?: { stale: boolean }): Promise<View>
-  /** The nodes that are online and have a content, and how many of them must fail before it can't be read. */
+  /**
+   * Returns an object's online holders, and how many of them would have to fail to make it
+   * unreadable.
+   */
   online(view: View, fileId: Uint8Array): { holders: string[]; copies: number }
 }
 
 export interface SharingOptions {
-  /** Contents of the cluster that have blocks of the file. All other blocks must be on this disk, or were added. */
+  /**
+   * Existing files in the cluster that contain some of this file's blocks. All other blocks must be
+   * on the local disk or must have been added.
+   */
   sources?: readonly CID[]
-  /** Chooses segments of the sources that are not shared. */
+  /** Returns true for source segments that must not be shared. */
   without?(segment: SizedContent): boolean
 }
 
-/** A segment of a source. */
+/** A segment of a source file, which the new file may share. */
 interface SharedSegment extends SizedContent {
-  /** How much the source needs of it, and the sum of its ranges there. */
+  /**
+   * The number of the segment's bytes that the source uses. `rangeBytes` is the total length of the
+   * source's ranges that map to it.
+   */
   usedBytes: number
   rangeBytes: number
-  /** Whether the source has a cold rule, and so may stop keeping it. */
+  /** Whether the source is subject to a cold storage rule, and so may release this segment. */
   mayBeReleased?: boolean
 }
 
@@ -101,23 +144,26 @@ interface Source extends SegmentSource<SharedSegment> {
   manifests?: ReadonlyMap<string, number>
 }
 
-/** Receives the blocks of one file. `Write.beginFile` creates it. End it with `finish` or `complete`. */
+/**
+ * Receives and stores the blocks of one file. Create it with `Write.beginFile`, and call `finish`
+ * or `complete` at the end.
+ */
 export class FileWriter implements ChunkSink {
   readonly #components: FileWriterComponents
-  /** The extent that gets the next chunks. */
+  /** The extent that receives the next chunks. */
   #extent: ExtentWriter | undefined
-  /** The full extents. Each promise resolves when the cluster keeps the segment. */
+  /** The full extents, each with a promise that resolves once its segment is committed. */
   readonly #sealed = new Map<ExtentWriter, Promise<SizedContent>>()
-  /** The file_id of each extent's segment. It is known before the cluster keeps the segment. */
+  /** The file_id of each extent's segment, which is known before the segment is committed. */
   readonly #fileIds = new Map<ExtentWriter, Promise<Uint8Array>>()
   #sealing: Promise<unknown>[] = []
-  /** The extent of each chunk that was added, by the key of its digest. */
+  /** Maps the digest key of each added chunk to the extent that contains it. */
   readonly #added = new Map<string, ExtentWriter>()
   readonly #manifests = new Map<string, Uint8Array>()
   #extentBytesMin = 0
-  /** The shared segments that the transaction keeps, by the keys of their ids. */
+  /** Keys of the shared segments to which the transaction holds a reference. */
   readonly #held = new Set<string>()
-  /** How often a source has changed while the file was planned. */
+  /** Number of times that planning had to restart because a source changed. */
   #plans = 0
   #newBytes = 0
 
@@ -126,9 +172,10 @@ export class FileWriter implements ChunkSink {
   }
 
   /**
-   * Sends the next blocks. Resolves when the caller may reuse the bytes. Calls may overlap.
+   * Sends the file's next blocks, and resolves when the caller may reuse their buffers. Calls may
+   * overlap.
    *
-   * @throws the errors of `ExtentWriter`, also those of earlier blocks
+   * @throws the errors of `ExtentWriter`, including those caused by earlier blocks
    */
   async add(blocks: readonly NewChunk[]): Promise<void> {
     const adding: Promise<unknown>[] = []
@@ -138,7 +185,7 @@ export class FileWriter implements ChunkSink {
       const key = digestKey(block.digest)
       if (block.kind === 'manifest') {
         this.#manifests.set(key, block.bytes)
-        // So a small file takes one message.
+        // This lets a small file be sent in a single message.
         if (this.#sealed.size === 0) next.push(block)
         continue
       }
@@ -158,22 +205,27 @@ export class FileWriter implements ChunkSink {
     }
   }
 
-  /** Ends the file. Call it when all of its blocks were added, and no others. @throws like {@link complete} */
+  /**
+   * Finishes a file after exactly its blocks, and no others, have been added.
+   * @throws the errors of {@link complete}
+   */
   finish(cid: CID, sizeBytes: number): Promise<WrittenFile> {
     return this.#fitsOneExtent(sizeBytes) ? this.#alone(cid) : this.complete(cid, sizeBytes)
   }
 
   /**
-   * Ends the file. Sends the blocks that were not added and that no source has.
+   * Finishes the file, first sending any blocks that were neither added nor can be shared with a
+   * source.
    *
-   * @throws NOT_FOUND if a block is neither here nor in a source; RESOURCE_EXHAUSTED if the file needs too many
-   * segments; the errors of {@link add}
+   * @throws NOT_FOUND if a block is neither on this node nor in a source
+   * @throws RESOURCE_EXHAUSTED if the file needs too many segments
+   * @throws the errors of {@link add}
    */
   async complete(cid: CID, sizeBytes: number, options: SharingOptions = {}): Promise<WrittenFile> {
     const { wanted, loader, view: read } = this.#components
     const view = await read()
     const roots = options.sources ?? []
-    /** Its holders are asked for the blocks that are in no segment of a source. */
+    /** The file whose holders are asked for blocks that are not in any source segment. */
     const home = wanted.isRewrite ? cid : (roots[0] ?? cid)
     const load = this.#manifestLoader(view, home)
     const sources = wanted.isWhole ? [] : await this.#sourcesOf(view, roots)
@@ -185,7 +237,7 @@ export class FileWriter implements ChunkSink {
         (isSameFile(segment.fileId, cid.bytes) || !mayStayCold(view, segment.fileId, wanted)))
     const { isKept, used } = await keptAmong(difference, sources, { without, isCold })
     const content = wanted.isRewrite ? contentOf(view, cid.bytes) : undefined
-    // A segment can't be divided, although new extents may be smaller now.
+    // An existing segment can't be split, even if new extents are currently smaller.
     this.#extentBytesMin = Math.max(
       content && isSegment(content) ? EXTENT_BYTES : 0,
       sizeBytes / (4 * EXTENTS_PER_SIZE),
@@ -224,11 +276,13 @@ export class FileWriter implements ChunkSink {
   }
 
   /**
-   * A source that becomes cold as a whole releases its segments. That is likely while this file waits for room, so the
-   * transaction keeps those that the file shares.
+   * Makes the transaction hold a reference to the shared segments that their source might release.
+   * A source releases its segments when it moves to cold storage as a whole, which is likely while
+   * this file is waiting for free space.
    *
-   * @returns false if it is too late for some. The sources then have other segments, or none
-   * @throws UNAVAILABLE (CONTENT_GONE) if a source is gone too, or they keep changing
+   * @returns false if some segments were already released. The sources then have different
+   *   segments, or none
+   * @throws UNAVAILABLE (CONTENT_GONE) if a source is gone too, or if the sources keep changing
    */
   async #hold(shared: readonly SharedSegment[], sources: readonly Source[]): Promise<boolean> {
     const { addSegments, view: read } = this.#components
@@ -262,7 +316,7 @@ export class FileWriter implements ChunkSink {
     const { chunks, sizeBytes } = this.#current
     const doublings = Math.floor(this.#sealed.size / EXTENTS_PER_SIZE)
     const bytesMax = Math.max(this.#extentBytesMin, this.#components.extentBytes() * 2 ** doublings)
-    // One place stays free for the chunk that a segment may need besides the file's.
+    // Reserve one slot for the extra chunk that a segment may need in addition to the file's own.
     return sizeBytes + moreBytes > bytesMax || chunks.length + moreChunks >= STRIPED_CHUNKS_MAX - 1
   }
 
@@ -276,7 +330,10 @@ export class FileWriter implements ChunkSink {
     return { cid, newBytes: extent.newBytes, end: () => extent.end([cid]) }
   }
 
-  /** Commits the current extent in the background. Resolves when the one before it is committed. */
+  /**
+   * Starts committing the current extent in the background. Resolves once the previous extent is
+   * committed.
+   */
   async #sealCurrent(): Promise<void> {
     const extent = this.#current
     this.#extent = undefined
@@ -309,7 +366,7 @@ export class FileWriter implements ChunkSink {
     return written
   }
 
-  /** Commits the last extent and the index with one command. */
+  /** Finishes a segmented file by committing its last extent and its index in one command. */
   async #segmented(cid: CID, plan: Plan): Promise<WrittenFile> {
     const { wanted, online, addSegments } = this.#components
     const totals = plan.ranges.totals()
@@ -345,12 +402,16 @@ export class FileWriter implements ChunkSink {
     if (segments.length > SEGMENTS_MAX) {
       throw new DpsError('RESOURCE_EXHAUSTED', `a file can have at most ${SEGMENTS_MAX} segments`)
     }
-    // Each new segment was checked when it ended.
+    // The copies of each new segment were already checked when it was finished.
     const ended = { written: { segments }, isOwn: false, copies: wanted.copiesMin, problem: '' }
     return { cid, newBytes: this.#newBytes, end: async () => ended }
   }
 
-  /** @param shared a manifest that is the root of one of these is in that segment */
+  /**
+   * Builds and stores the file's index segment, which contains the segment map and the manifests.
+   * @param shared the shared segments. A manifest that is the root of one of them is already stored
+   *   there, and is left out
+   */
   async #writeIndex(
     { view, difference, ranges: named, sources, load }: Plan,
     usedBytes: readonly number[],
@@ -379,14 +440,14 @@ export class FileWriter implements ChunkSink {
       { digest: first.digest, sizeBytes: map.length },
       ...listed,
     ])
-    // The holders of the index before have most of the manifests.
+    // The holders of the previous index already have most of the manifests.
     const copies = beginCopies(before === undefined ? [] : online(view, before.fileId).holders)
     await Promise.all([copies.add([first, ...blocks]), copies.addUnloaded(listed)])
     const written = this.#checked(endedOf(copies, { holders: await copies.end([cid]) }))
     return { fileId: cid.bytes, sizeBytes, isIndex: true, written }
   }
 
-  /** Loads each manifest once. */
+  /** Returns a manifest loader that caches, so that each manifest is loaded only once. */
   #manifestLoader(view: View, root: CID): LoadManifest {
     const { loader } = this.#components
     return async (cid, where) => {
@@ -418,7 +479,7 @@ export class FileWriter implements ChunkSink {
       const map = await readSegmentIndex(root, loader(root)).catch((error) => {
         if (isSameFile(firstStoredAs(view, cid.bytes), index.fileId)) throw error
       })
-      // It has become cold as a whole, or was rewritten.
+      // The source has moved to cold storage as a whole, or was rewritten.
       if (map === undefined) {
         sources.push(...(await this.#sourcesOf(view, [cid])))
         continue
@@ -445,7 +506,10 @@ interface Plan {
   used(segment: SharedSegment): number
 }
 
-/** Decides which segments of the sources the file shares. `used`: about how many bytes of one it needs. */
+/**
+ * Decides which source segments the new file shares. The returned `used` estimates how many bytes
+ * of a segment the file needs.
+ */
 async function keptAmong(
   difference: FileDifference<SharedSegment>,
   sources: readonly Source[],
@@ -453,14 +517,15 @@ async function keptAmong(
 ): Promise<Pick<Plan, 'used'> & { isKept(segment: SharedSegment): boolean }> {
   const totals = new Map<SharedSegment, number>()
   for await (const span of sources.length === 0 ? [] : difference.spans()) {
-    // A chunk that is overwritten with the bytes of another one is no longer needed, although the ranges stay.
+    // A chunk that is overwritten with another chunk's bytes is no longer needed, even though the
+    // ranges remain.
     if (!('segment' in span) || span.isExtra) continue
     totals.set(span.segment, (totals.get(span.segment) ?? 0) + span.sizeBytes)
   }
   const used = (segment: SharedSegment) =>
     Math.floor(segment.usedBytes * Math.min(1, (totals.get(segment) ?? 0) / segment.rangeBytes))
   const leastUsed = [...totals.keys()].sort((a, b) => used(a) - used(b))
-  // Many small sources are the parts of an upload, not changes in place.
+  // A large number of small sources indicates upload parts, not in-place edits.
   const isTiny = (segment: SharedSegment) => used(segment) < TINY_BYTES && !isCold(segment)
   const tiny = sources.length <= 2 ? leastUsed.filter(isTiny) : []
   const dropped = new Set(

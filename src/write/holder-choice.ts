@@ -1,10 +1,11 @@
 /**
  * Chooses the nodes that will hold new files.
  *
- * Small files that are put one after the other get the same holders, so that they can share an extent. The
- * next group of files gets other holders. So many nodes share the copies, and help after a failure. Nodes
- * with more free space get more of them. Each further extent of a large file, and each erasure coded one, gets holders of
- * its own, and this node is only one of the candidates.
+ * Consecutive small files get the same holders, so that they can share an extent. The next group of
+ * files gets different holders, which spreads the copies over many nodes and lets all of them help
+ * with recovery after a failure. Nodes with more free space receive more copies. Each additional
+ * extent of a large file, and each erasure-coded extent, gets its own set of holders, for which
+ * this node is just one of the candidates.
  */
 
 import { type MonotonicClock, type Random, systemClock, systemRandom } from '../base/index.js'
@@ -13,66 +14,87 @@ import { copiesCount, EXTENT_BYTES, type Getter } from '../metadata/index.js'
 import { type Disk, layoutOf, placeMore, type Scheme } from '../placement/index.js'
 import type { WantedCopies } from './wanted-copies.js'
 
-/** About as many small files as fit into one extent. */
+/**
+ * Maximum number of files that get the same holders. This is roughly how many small files fit into
+ * one extent.
+ */
 const GROUP_FILES = 1024
 /**
- * Interval at which the list of online nodes is renewed. Doing it for each small file would be too expensive.
+ * Interval at which the list of online nodes is refreshed. Refreshing it for every small file would
+ * be too expensive.
  */
 const CHECK_MS = 100
-/** After a node has failed, other nodes are preferred for this long. */
+/** How long a node is avoided after it has failed. */
 const AVOIDED_MS = 60_000
-/** The same for a node that was too slow once. It may only have been busy, and must fetch all that it misses. */
+/**
+ * How long a node is avoided after it was too slow once. This is short because it may just have
+ * been busy, and it has to fetch everything that it misses.
+ */
 const SLOW_AVOIDED_MS = 1000
-/** Each further time within a minute, it is avoided so much longer. */
+/**
+ * Backoff factor for the time a slow node is avoided, applied each time it is slow again within a
+ * minute.
+ */
 const SLOW_FACTOR = 4
-/** Nodes with a higher rank are chosen only if there are no others. */
+/**
+ * Preference order of nodes. A node with a higher rank is chosen only if there are not enough with
+ * a lower one.
+ */
 const RANK = { good: 0, nearlyFull: 1, avoided: 2, offline: 3 } as const
 
-/** A node of the cluster that may hold files. */
+/** A cluster node that may hold files. */
 export interface ClusterNode {
   peerId: string
-  /** For messages. Empty or missing if the node has none. */
+  /** The node's name, for use in messages. Empty or missing if it has none. */
   name?: string
-  /** Its failure domain. Copies are spread over zones. */
+  /** The node's failure domain. Copies are spread across zones. */
   zone: string
-  /** False for a part-time node, a witness or a node that is being drained: its copy doesn't count. Such a node is only in the list of its own puts. */
+  /**
+   * Whether the node's copies count towards redundancy. False for a part-time node, a witness or a
+   * node being drained. Such a node is listed only for its own puts.
+   */
   isCounted: boolean
-  /** Whether this node has a connection to it. */
+  /** Whether the local node is connected to it. */
   isOnline: boolean
-  /** Set if it has lost contents of which the state still names it as the last holder. */
+  /** Set if the node has lost data for which the state still lists it as the last holder. */
   hasLosses?: boolean
-  /** Bytes that new files may use. Nodes with 0 are never chosen. */
+  /** Free space available for new files, in bytes. A node with 0 is never chosen. */
   freeBytes: number
   capacityBytes: number
-  /** Set only if the drive has an overflow vault: the bytes that files may use on this node, including those that they do. */
+  /**
+   * Total space that files may use on this node, in bytes, including what they already use. Set
+   * only if the drive has an overflow vault.
+   */
   roomBytes?: number
 }
 
 export interface ChosenHolder {
   peerId: string
   /**
-   * False if the holder fetches the files after the commit, because it is offline, or avoided and not needed
-   * for `copiesMin`.
+   * Whether the write sends data to this holder. False if the holder fetches it after the commit
+   * instead, because it is offline, or is being avoided and is not needed to reach `copiesMin`.
    */
   isUsed: boolean
 }
 
-/** Files that get the same holders. */
+/** A group of files that get the same holders. */
 export interface HolderGroup {
-  /** The holders besides this node. */
+  /** The holders other than this node. */
   readonly holders: readonly ChosenHolder[]
-  /** Whether the copy on this node counts. */
+  /** Whether the copy on this node counts towards redundancy. */
   readonly isSelfCounted: boolean
-  /** Counts a file that gets these holders. Call it once for each file. */
+  /**
+   * Adds bytes to the group's size. Once the group fills an extent, later files get new holders.
+   */
   add(bytes: number): void
 }
 
 interface Group {
-  /** The nodes among which the holders were chosen. */
+  /** Identifies the candidate nodes, and their ranks, from which the holders were chosen. */
   key: string
   holders: readonly ChosenHolder[]
   isSelfCounted: boolean
-  /** The numbers of copies and zones that the policy asks for. */
+  /** The numbers of copies and zones that the policy requires. */
   wanted: readonly number[]
   checkedMs: number
   files: number
@@ -82,28 +104,42 @@ interface Group {
 export interface HolderChoiceComponents {
   /** Returns all nodes of the cluster. */
   nodes(): readonly ClusterNode[]
-  /** Returns the peer ids of the part-time nodes that are online and have room. @default none */
+  /**
+   * Returns the peer ids of the part-time nodes that are online and have free space.
+   * @default none
+   */
   partTimeNodes?: (() => readonly string[]) | undefined
   random?: Random
   clock?: MonotonicClock
 }
 
+/**
+ * Chooses holders for new extents by zone, free space and health, and temporarily avoids nodes that
+ * were slow or have failed. All writes on a node share one instance.
+ */
 export class HolderChoice {
   readonly #nodes: () => readonly ClusterNode[]
-  /** The part-time nodes that fetch an extra copy of each new extent as soon as it is committed. */
+  /**
+   * Returns the part-time nodes that fetch an extra copy of each new extent as soon as it is
+   * committed.
+   */
   readonly partTimeNodes: () => readonly string[]
   readonly #random: Random
   readonly #clock: MonotonicClock
   readonly #peerId: string
   /** The time until which each node is avoided, by peer id. */
   readonly #avoided = new Map<string, number>()
-  /** The last time that each node was avoided for being slow. */
+  /** The most recent period for which each node was avoided for being slow. */
   readonly #slow = new Map<string, { forMs: number; untilMs: number }>()
   #group: Group | undefined
-  /** For each node, the bytes that were assigned to it since it last reported another free space. */
+  /** The bytes assigned to each node since its reported free space last changed. */
   readonly #assigned = new Map<string, { freeBytes: number; bytes: number }>()
 
-  /** @param init.peerId this node, which holds all small files that are put here */
+  /**
+   * Creates the holder selection for one node.
+   * @param init.peerId the peer id of this node, which holds a copy of every small file that is put
+   *   through it
+   */
   constructor(
     {
       nodes,
@@ -120,21 +156,24 @@ export class HolderChoice {
     this.#peerId = peerId
   }
 
-  /** The name of a node for messages, or else its peer id. */
+  /** Returns a node's name for use in messages, falling back to its peer id. */
   nameOf(peerId: string): string {
     return this.#nodes().find((node) => node.peerId === peerId)?.name || peerId
   }
 
-  /** For a minute, other nodes are preferred to this one, which has failed. */
+  /** Makes new writes prefer other nodes over one that has failed, by default for a minute. */
   avoid(peerId: string, forMs = AVOIDED_MS): void {
     this.#avoided.set(peerId, this.#clock.monotonicMs() + forMs)
     this.#group = undefined
   }
 
-  /** Like {@link avoid}, for a node that was too slow: for a second, and for up to a minute if that repeats. */
+  /**
+   * Avoids a node that was too slow (see {@link avoid}). This lasts one second at first, and backs
+   * off up to a minute if the node keeps being slow.
+   */
   avoidSlow(peerId: string): void {
     const nowMs = this.#clock.monotonicMs()
-    // All writes that ran meanwhile report the same pause.
+    // All concurrent writes report the same stall, so count it only once.
     if ((this.#avoided.get(peerId) ?? nowMs) > nowMs) return
     const last = this.#slow.get(peerId)
     const isAgain = last !== undefined && nowMs < last.untilMs + AVOIDED_MS
@@ -143,23 +182,32 @@ export class HolderChoice {
     this.avoid(peerId, forMs)
   }
 
-  /** The smallest room among the nodes that are online. Undefined without an overflow vault. */
+  /**
+   * Returns the smallest capacity for files among the online nodes, in bytes. Returns undefined if
+   * there is no overflow vault.
+   */
   roomBytes(): number | undefined {
     const rooms = this.#nodes().flatMap(({ roomBytes, isOnline }) => (isOnline && roomBytes) || [])
     return rooms.length === 0 ? undefined : Math.min(...rooms)
   }
 
-  /** Whether this node may get new files, answers, and has room. */
+  /**
+   * Checks whether a node is a good choice for new files: it is online, is not being avoided, and
+   * has enough free space.
+   */
   isGood(peerId: string): boolean {
     return this.#nodes().some((node) => node.peerId === peerId && this.#rankOf(node) === RANK.good)
   }
 
-  /** Whether this node is connected to another one whose copies count. */
+  /** Checks whether the given node is one that may hold files and is currently connected. */
   isOnline(peerId: string): boolean {
     return this.#nodes().some((node) => node.peerId === peerId && node.isOnline)
   }
 
-  /** Returns the best other node that is online and has room, for a file whose holders have failed. */
+  /**
+   * Returns the best other online node with free space, to replace a failed holder. Returns
+   * undefined if there is none.
+   */
   spare(except: readonly string[]): string | undefined {
     const [best] = this.#nodes()
       .filter(({ peerId }) => peerId !== this.#peerId && !except.includes(peerId))
@@ -168,7 +216,10 @@ export class HolderChoice {
     return best?.peerId
   }
 
-  /** Returns a function that counts the copies of a content on nodes that are online now. Only these may be promised to a user. */
+  /**
+   * Returns a function that counts an object's copies on the nodes that are currently online. Only
+   * those copies may be reported to the user.
+   */
   onlineCounter(): (state: Getter, fileId: Uint8Array) => number {
     const online = new Set(
       this.#nodes().flatMap(({ peerId, isOnline }) => (isOnline ? peerId : [])),
@@ -177,9 +228,10 @@ export class HolderChoice {
   }
 
   /**
-   * Whether a content can be read from the online nodes that have lost nothing. A node names only a few of its losses.
+   * Checks whether an object is readable from online nodes that have not lost any data. A node with
+   * any loss is excluded entirely, because nodes report only a few of their losses.
    *
-   * @param doubted the peer id of a further node that doesn't count
+   * @param doubted the peer id of an additional node to exclude
    */
   isIntact(state: Getter, fileId: Uint8Array, doubted?: string): boolean {
     const sound = this.#nodes().filter(
@@ -188,7 +240,10 @@ export class HolderChoice {
     return copiesCount(state, fileId, (peerId) => sound.some((node) => node.peerId === peerId)) > 0
   }
 
-  /** Chooses the holders of the next file. Returns fewer than wanted if there are too few nodes. */
+  /**
+   * Chooses the holders for the next file. Returns fewer than requested if there are not enough
+   * nodes.
+   */
   next(wanted: WantedCopies): HolderGroup {
     const group = this.#groupFor(wanted)
     group.files++
@@ -200,10 +255,10 @@ export class HolderChoice {
   }
 
   /**
-   * Chooses the holders of one large extent among all nodes whose copies count.
+   * Chooses the holders for one large extent from all nodes whose copies count towards redundancy.
    *
-   * @param code gives each slice a node, in their order
-   * @returns fewer than wanted if there are too few nodes
+   * @param code if set, one node is chosen per slice, in slice order
+   * @returns the holders, which are fewer than requested if there are not enough nodes
    */
   spread({ copies, copiesMin, zones }: WantedCopies, code?: ErasureCode): ChosenHolder[] {
     this.#forgetAvoided()
@@ -217,7 +272,7 @@ export class HolderChoice {
       }),
     )
     const nodes = counted.map((node) => {
-      // A node that may still have room stays a candidate, as the last one.
+      // A node that may still have free space remains a candidate, with the lowest priority.
       const leftBytes = Math.max(1, node.freeBytes - assigned.get(node.peerId)!.bytes)
       return { ...node, freeBytes: Math.min(node.freeBytes, leftBytes) }
     })
@@ -278,14 +333,20 @@ export class HolderChoice {
   ): ChosenHolder[] {
     const self = nodes.find(({ peerId }) => peerId === this.#peerId)
     const others = nodes.filter((node) => node !== self)
-    // This node gets every file, so it must count for exactly one copy. A huge free space has this effect.
+    // This node stores every file, so it must account for exactly one copy. Giving it a huge amount
+    // of free space achieves that.
     const space = { freeBytes: 1e18, capacityBytes: 1e18 }
     const own = diskOf({ peerId: this.#peerId, zone: self?.zone ?? '', ...space })
     const scheme = { shards: copies, needed: 1, ...(zones !== undefined && { zones }) }
     return this.#choose(others, scheme, copiesMin, isSelfCounted ? [own] : [])
   }
 
-  /** @param usedMin avoided nodes get the chunks if fewer others than this do, counting `own` */
+  /**
+   * Chooses holders for a redundancy scheme, going through the nodes from the best rank to the
+   * worst.
+   * @param usedMin avoided nodes are sent data only while fewer than this many holders, including
+   *   `own`, have been chosen
+   */
   #choose(
     nodes: readonly ClusterNode[],
     scheme: Scheme,

@@ -13,22 +13,26 @@ export interface HolderLinkComponents {
   log: Log
 }
 
+/**
+ * A write's channel to one holder. After the first failure, or once the holder is dropped, all
+ * further calls return false without sending anything.
+ */
 export class HolderLink {
   readonly peerId: string
-  /** Bytes that the holder has not confirmed yet. */
+  /** Number of bytes that the holder has not acknowledged yet. */
   waitingBytes = 0
-  /** The error because of which it gets nothing more. */
+  /** The error that caused this holder to be dropped, if any. */
   failure: DpsError | undefined
-  /** Milliseconds for which the put has waited only for this holder. */
+  /** Total time, in milliseconds, for which this holder has delayed the put. */
   delayMs = 0
-  /** Milliseconds for which chunks have waited for it since its last answer. */
+  /** Time, in milliseconds, for which chunks have been pending since the holder's last response. */
   silentMs = 0
   readonly #components: HolderLinkComponents
   readonly #isBackground: boolean | undefined
   readonly #ids: StoreOptions['ids']
   readonly #leaving = childController()
   #isBehind = false
-  /** The number of calls that the holder has not answered. */
+  /** Number of calls to the holder that are in flight. */
   #calls = 0
   readonly #storing = new Map<Promise<boolean>, Unsynced | undefined>()
 
@@ -43,18 +47,22 @@ export class HolderLink {
     this.peerId = peerId
   }
 
+  /** True once the holder has been dropped and receives no more chunks. */
   get isBehind(): boolean {
     return this.#isBehind
   }
 
-  /** Sends nothing more to this holder. */
+  /** Drops this holder from the write: aborts calls in flight and sends nothing more. */
   dropReplica(): void {
     this.#isBehind = true
-    // An abort creates an exception, which takes time.
+    // Abort only if necessary, because creating the exception is slow.
     if (this.#calls > 0) this.#leaving.abort()
   }
 
-  /** Returns whether the holder has the chunks: on its disk, unless `unsynced` is given. Never rejects. */
+  /**
+   * Sends chunks to the holder, and returns whether it has stored them. They are then durable,
+   * unless `unsynced` is given. Never rejects.
+   */
   async store(
     lease: string,
     chunks: readonly NewChunk[],
@@ -73,7 +81,10 @@ export class HolderLink {
     return isStored
   }
 
-  /** Returns whether these chunks are on the holder's disk, also those that are still on their way. Never rejects. */
+  /**
+   * Asks the holder to make the unsynced chunks durable, including those still in flight, and
+   * returns whether it succeeded. Never rejects.
+   */
   async sync(unsynced: Unsynced): Promise<boolean> {
     for (const [storing, of] of [...this.#storing]) if (of === unsynced) await storing
     return this.#call((network, signal) =>
@@ -97,7 +108,7 @@ export class HolderLink {
         this.failure = err
         log.info({ peer: this.peerId, err }, 'a holder takes no more chunks')
         this.dropReplica()
-        // Other writes will wait for it.
+        // Don't avoid a holder that is freeing up space, because other writes will wait for it.
         if (err.reason !== 'MAKING_ROOM') holderChoice.avoid(this.peerId)
       }
       return false

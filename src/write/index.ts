@@ -1,9 +1,11 @@
 /**
- * The one way in: stores the bytes of files on their holders, for every protocol.
+ * The single write path: stores file data on its holders, for every protocol.
  *
- * Goals: a commit that returns is durable on enough nodes. An interrupted write changes nothing.
- * No node needs room for the whole file.
- * Non-goals: what a path means (drive), copies that are lost later (healing).
+ * Guarantees: once a commit returns, the data is durable on enough nodes. An interrupted write
+ * changes nothing. No node needs enough free space for the whole file.
+ *
+ * This module does not interpret paths (see drive) or replace copies that are lost later (see
+ * healing).
  */
 export { loadedRuns, withOwnBytes } from './blocks.js'
 export { type Committed, putOne, type WrittenFile } from './commits.js'

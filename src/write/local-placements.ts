@@ -2,25 +2,33 @@ import type { CID } from 'multiformats/cid'
 import type { AbortOptions } from '../base/index.js'
 import type { Lease } from '../store/index.js'
 
-/** Identifies a transaction. The number is only unique within its cluster. */
+/**
+ * Identifies a write transaction. The cluster id is included because transaction ids are unique
+ * only within a cluster.
+ */
 export interface TransactionName {
   readonly transactionId: number
   readonly clusterId: string
 }
 
-/** Keeps the contents that the state places on this node. It takes over the chunks of a write from its lease. */
+/**
+ * Retains the objects that the replicated state places on this node. After a commit, it takes over
+ * protecting a write's chunks from the write's lease.
+ */
 export interface LocalPlacements {
   /**
-   * Resolves when a put may open a transaction. Before that, it could be mistaken for one of an
-   * earlier process.
+   * Resolves once a put may open a transaction. A transaction opened earlier could be mistaken for
+   * a leftover from a previous process.
    */
   ready(options?: AbortOptions): Promise<void>
   /**
-   * Records that contents of a put are placed here. After that, the put's lease is not needed any more.
+   * Records that the objects of a put are placed on this node. Afterwards, they no longer need the
+   * put's lease.
    *
-   * @param lease covers all chunks of the contents; undefined if they share chunks that it doesn't
-   * @param index position of the commit in the log
-   * @param options.isComplete whether all of their chunks are stored here and durable
+   * @param lease the lease that covers all of the objects' chunks, or undefined if they share
+   *   chunks that it doesn't cover
+   * @param index the log index of the commit
+   * @param options.isComplete whether all of their chunks are stored durably on this node
    */
   place(
     cids: readonly CID[],
@@ -28,12 +36,17 @@ export interface LocalPlacements {
     index: number,
     options?: { isComplete?: boolean },
   ): Promise<void>
-  /** Like {@link place} for complete contents, but together with others within a moment. */
+  /**
+   * Schedules a {@link place} call for complete objects. It runs shortly afterwards, batched with
+   * others.
+   */
   placeSoon(cids: readonly CID[], lease: Lease, index: number): void
   /**
-   * Releases the lease of a write that has ended, as soon as what the write has committed is kept without it.
+   * Releases the lease of a finished write, as soon as everything that the write committed is
+   * retained without it.
    *
-   * @param transaction is closed first. Needed unless it is closed, and all that it committed here was passed to `place` or `placeSoon`
+   * @param transaction the transaction to close first. It may be omitted only if it is already
+   *   closed and everything it committed on this node was passed to `place` or `placeSoon`
    */
   release(lease: Lease, transaction?: TransactionName): void
 }

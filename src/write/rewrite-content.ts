@@ -1,4 +1,4 @@
-/** Writes a content of the cluster anew, and swaps its former extent or segments for the new ones. */
+/** Rewrites a stored file, and replaces its old extent or segments with the new ones. */
 import type { CID } from 'multiformats/cid'
 import { DpsError } from '../base/index.js'
 import { type ContentRecord, keepingPolicies, type View } from '../metadata/index.js'
@@ -8,9 +8,11 @@ import { checkCopies, type WantedCopies } from './wanted-copies.js'
 import type { Write } from './write.js'
 
 /**
- * The copies that a rewrite of this content must make, by the policies that keep it.
+ * Returns the redundancy that a rewrite of this file must achieve, based on the policies that refer
+ * to it.
  *
- * @param copiesNow the rewrite fails if it can't make as many
+ * @param copiesNow the current number of copies. The rewrite fails if it can't match that number,
+ *   up to what the policies require
  */
 export function copiesOfContent(
   view: View,
@@ -23,11 +25,13 @@ export function copiesOfContent(
 }
 
 /**
- * Stores a content anew, and makes the cluster use the new extents. Its CID stays the same.
+ * Stores a file's data again and switches the cluster over to the new extents. The file's CID does
+ * not change.
  *
- * @param write begun with {@link copiesOfContent}
- * @throws ABORTED if the content is gone or has other policies now; UNAVAILABLE with too few copies; the errors of
- * reading and writing it
+ * @param write a write that was started with the result of {@link copiesOfContent}
+ * @throws ABORTED if the file is gone or its policies have changed
+ * @throws UNAVAILABLE if too few copies could be made
+ * @throws any error from reading or writing the data
  */
 export async function rewriteContent(
   write: Write,

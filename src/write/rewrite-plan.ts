@@ -1,4 +1,4 @@
-/** Decides what must be written anew. Reads only the state. */
+/** Decides which extents and files need to be rewritten, based only on the replicated state. */
 import { DpsError } from '../base/index.js'
 import { cidOfBytes, type ErasureCode } from '../content/index.js'
 import {
@@ -29,14 +29,17 @@ import {
 } from '../metadata/index.js'
 import type { WantedCopies } from './wanted-copies.js'
 
-/** A segment is rewritten if its only file needs less of it. */
+/**
+ * Minimum utilization of a segment, in percent. A segment is compacted if the only file that refers
+ * to it uses less.
+ */
 const USED_PERCENT_MIN = 50
 
 /**
- * Whether extents should get an erasure code, or lose theirs: because of their policies, or because their slices have
- * bytes of removed files.
+ * Checks whether a group of extents must be rewritten to add, change or remove an erasure code. The
+ * cause is either their policies, or slices that still contain data of removed files.
  *
- * @param nodes the number of nodes that can take a slice now
+ * @param nodes the number of nodes that can currently store a slice
  */
 export function needsRewrite(
   {
@@ -55,7 +58,10 @@ export function needsRewrite(
   return isStale === true || !isCodeWanted(policies, { needed, shards }, policyOf)
 }
 
-/** The erasure code of these policies, if there are enough nodes for it. */
+/**
+ * Returns the erasure code that these policies call for, or undefined if they have none or there
+ * are too few nodes for it.
+ */
 export function possibleCode(
   policies: readonly string[],
   policyOf: PolicyLookup,
@@ -66,9 +72,11 @@ export function possibleCode(
 }
 
 /**
- * The copies of a rewrite. The former holders are released for them, so they must survive as many failures.
+ * Returns the redundancy that a rewrite must achieve. The new copies replace the old ones, so they
+ * must tolerate as many failures, up to what the policies require.
  *
- * @param copiesNow the number of nodes that must fail before the bytes can't be read now
+ * @param copiesNow the number of nodes that would currently have to fail to make the data
+ *   unreadable
  */
 export function copiesOfRewrite(
   view: View,
@@ -93,16 +101,21 @@ export function copiesOfRewrite(
   }
 }
 
-/** Whether each holder must have all of the content, because it is public and has whole copies. */
+/**
+ * Checks whether every holder must store the entire file, which is the case for public files that
+ * are not erasure-coded.
+ */
 export function mustBeWhole(view: View, fileId: FileId, content: ContentRecord): boolean {
   const hasCopies = codeWanted(keepingPolicies(content), policiesOf(view)) === undefined
   return hasCopies && isPublic(view, cidOfBytes(fileId))
 }
 
 /**
- * A file is only joined if it fits. Otherwise each attempt would fill the disks.
+ * Checks that enough nodes have the free space to store a segmented file as a whole. Without this
+ * check, every attempt to join the segments would fill the disks.
  *
- * @throws RESOURCE_EXHAUSTED if too few nodes have room for the segments that they lack
+ * @throws RESOURCE_EXHAUSTED if too few nodes have enough free space for the segments that they are
+ *   missing
  */
 export function checkRoomToJoin(
   view: View,
@@ -123,19 +136,20 @@ export function checkRoomToJoin(
   throw new DpsError('RESOURCE_EXHAUSTED', message, { hint: 'give it a policy that is not public' })
 }
 
-/** Whether a content that is larger than an extent should be divided into segments. */
+/** Checks whether a file that is larger than an extent should be split into segments. */
 export function needsSegments(view: View, fileId: FileId): boolean {
   const content = contentOf(view, fileId)
   if (content === undefined || !isNamed(content)) return false
   const names = content.policies.map(({ policy }) => policy)
-  // Past versions end by themselves.
+  // Past versions expire on their own, so they are not worth splitting.
   return !names.some(isSegmentPolicy) && !isOnlyPast(names) && !mustBeWhole(view, fileId, content)
 }
 
 /**
- * Why a segmented file should be written anew.
+ * Decides whether a segmented file should be rewritten. Returns undefined if not.
  *
- * @returns `without`: the segments that it gives up. `isUrgent`: false if that only saves space
+ * @returns in `without`, the segments to stop using. `isUrgent` is false if the rewrite would only
+ *   save space
  */
 export function compactionOf(
   view: View,
@@ -144,7 +158,8 @@ export function compactionOf(
 ): { without: Segment[]; isUrgent: boolean } | undefined {
   const content = contentOf(view, fileId)
   if (content === undefined) return undefined
-  // It waits for the vault's writer, which brings these segments back or moves the rest of the file out.
+  // A partly cold file waits for the vault's writer, which either recalls the cold segments or
+  // offloads the rest of the file.
   const isPartlyCold = segments.some((each) => coldVaultOf(view, each.fileId) !== undefined)
   if (!isPartlyCold && mustBeWhole(view, fileId, content))
     return { without: [...segments], isUrgent: true }
@@ -154,7 +169,7 @@ export function compactionOf(
   if (isPartlyCold || isOnlyPast(content.policies.map(({ policy }) => policy))) return undefined
   const wasted = partly.filter((segment) => {
     if (segment.usedPercent >= USED_PERCENT_MIN) return false
-    // A segment has one reference for each policy of each of its files.
+    // A segment has one reference per policy of each file that uses it.
     const shared = contentOf(view, segment.fileId)
     return shared !== undefined && referencesOf(shared) === content.policies.length
   })

@@ -1,9 +1,22 @@
 /**
- * The one background job that writes bytes anew. It erasure codes the extents of small files, follows changed policies
- * in either direction, compacts what is mostly unused, and gets purged bytes out of slices and segments.
+ * The background worker that rewrites stored data. It erasure-codes the extents of small files,
+ * converts between replication and erasure coding when policies change, splits and joins large
+ * files, compacts mostly unused segments, and removes purged data from slices and segments.
  *
- * It reads the blocks that are still needed, stores them through an ordinary write, and swaps the old for the new with
- * one command. The holders of an extent take turns. After a crash, the next look finds the same work.
+ * Every job follows the same steps: read the blocks that are still needed, store them through an
+ * ordinary write, and swap the old data for the new with a single command. That command has no
+ * effect if the extent or the file's policies have changed in the meantime, so a job is safe to
+ * interrupt or repeat. CIDs never change, and the new data must tolerate as many failures as the
+ * old, up to what its policies require.
+ *
+ * The worker persists nothing. It derives its jobs from the replicated state, so after a crash the
+ * next scan finds the same work. Every node runs it, and the work is divided without coordination:
+ * each job is assigned to one of the extent's online holders, based on the extent number or file
+ * id. A failed job is retried with exponential backoff and does not block the others.
+ *
+ * Extent jobs are found through an in-memory index. File jobs require reading the list of "untidy"
+ * files (edited or public large files), so those scans are rate-limited. They normally cover only
+ * the files that have changed, plus an occasional full pass.
  */
 
 import type { CID } from 'multiformats/cid'
@@ -58,22 +71,40 @@ import { checkCopies } from './wanted-copies.js'
 import type { Write, WriteInit, Writes } from './write.js'
 
 const LOOK_MS = 2_000
-/** After changes, edited and public large files are scanned at this interval, or less often if that takes more than `SCAN_SHARE` of the time. */
+/**
+ * Minimum interval between scans of edited and public large files. Scans run less often if they
+ * would otherwise take more than `SCAN_SHARE` of the time.
+ */
 const SCAN_MS = 10_000
 const SCAN_SHARE = 0.02
-/** After all untidy files were read, only the changed ones are read for this time per file, and at most for a day. */
+/**
+ * Pause between full passes over the untidy files, per file in the last pass. The pause is capped
+ * at one day, and only changed files are scanned during it.
+ */
 const WHOLE_MS_PER_FILE = 100
-/** Each scan reads so many files of a round through all untidy ones. */
+/** Number of untidy files by which each scan advances the full pass. */
 const ROUND_FILES = 500
-/** Each of these files may need reads from the disk, and that blocks the event loop. */
+/**
+ * Number of files to scan before yielding to the event loop. Each file may need blocking disk
+ * reads.
+ */
 const TURN_FILES = 8
-/** Extents per look, for each group of extents. */
+/** Maximum number of extents that one scan examines per extent group. */
 const LOOKED_AT_MAX = 10_000
-/** An extent that isn't full is left alone while it still changes, because more small files may join it. */
+/**
+ * How long an extent that is not full must stay unchanged before it is rewritten, because more
+ * small files may still be added to it.
+ */
 const QUIET_MS = 5_000
-/** A file that is still being changed is not compacted, because its next version would share the old segments again. */
+/**
+ * How long a file must stay unchanged before it is compacted. Otherwise its next version would just
+ * share the old segments again.
+ */
 const REST_MS = 10 * 60_000
-/** After each failure, the time until the next attempt doubles up to this. */
+/**
+ * Maximum retry delay for a failed job. The delay doubles after each failure until it reaches this
+ * limit.
+ */
 const RETRY_MS_MAX = 10 * 60_000
 
 type Extents = Pick<ExtentIndex, 'groups' | 'extentsIn' | 'extentsLargerThan'>
@@ -81,23 +112,29 @@ type Extents = Pick<ExtentIndex, 'groups' | 'extentsIn' | 'extentsLargerThan'>
 export interface RewriterComponents extends WorkerComponents {
   writes: Pick<Writes, 'begin' | 'nodes' | 'loader'>
   metadata: Pick<Metadata, 'read' | 'onApplied'>
-  /** `index` is undefined until the state was read. */
+  /** Provides the index of extents, which is undefined until the state has been read. */
   overview: { readonly index: Extents | undefined }
 }
 
 interface Job {
-  /** Changes with the record from which the job was planned. */
+  /** Identifies the job. It changes whenever the record that the job was planned from changes. */
   key: string
-  /** The time for which the job must have been seen before it runs. */
+  /** Delay between first discovering the job and running it. */
   waitMs: number
-  /** Resolves with false if there is nothing to gain until the record changes. */
+  /** Runs the job. Resolves to false if repeating it is pointless until the record changes. */
   run(signal: AbortSignal): Promise<boolean>
 }
 
-/** When each job that was seen is due, and how long it waits after its next failure. */
+/**
+ * For each known job, the time at which it is due and the retry delay to apply after its next
+ * failure.
+ */
 type Schedule = Map<string, { dueMs: number; retryMs: number }>
 
-/** Returns the worker, not yet started. Every node runs one. `peerId` is that of this node. */
+/**
+ * Creates the rewrite worker without starting it. Every node runs one. `peerId` is the peer id of
+ * this node.
+ */
 export function rewriter(
   components: RewriterComponents,
   { peerId: self }: { peerId: string },
@@ -106,20 +143,27 @@ export function rewriter(
   let extents: Schedule = new Map()
   let contents: Schedule = new Map()
   let scanAtMs = 0
-  /** The applied index and the online nodes at the last scan. */
+  /** The applied log index and the set of online nodes at the time of the last scan. */
   let scanned = ''
-  /** The untidy files that have changed or need work, by the text of their ids. */
+  /** The untidy files that have changed or need work, keyed by file id as a string. */
   const watched = new Map<string, FileId>()
-  /** Counts the changes that may concern any file: purges, policies and snapshots. */
+  /**
+   * Counts the changes that could affect any file: purges, policy changes and installed snapshots.
+   */
   let wideChanges = 0
-  /** The last round through all untidy files. It finds those that need work because another file has changed. */
+  /**
+   * The last completed full pass over the untidy files. Full passes find files that need work
+   * because a different file has changed.
+   */
   let whole = { wideChanges, index: -1, againAtMs: 0 }
-  /** The round that has begun, with the changes and the index at its beginning. */
+  /** The full pass in progress, with the change count and log index at which it started. */
   let round:
     | { wideChanges: number; index: number; files: number; after?: FileId | undefined }
     | undefined
   let failure: DpsError | undefined
-  /** The number of extents that a look passes over, because earlier looks found nothing to do with them. */
+  /**
+   * Number of extents that the next scan skips, because earlier scans found nothing to do for them.
+   */
   let skipped = 0
   const paced = new PacedWorker(components, (signal) => step(signal), {
     name: 'rewriter',
@@ -146,10 +190,14 @@ export function rewriter(
     watched.set(Buffer.from(fileId).toString('latin1'), fileId)
   }
 
-  /** @throws the last error of a job, so that `diag workers` shows it */
+  /**
+   * Runs one scan and its due jobs, and returns the delay until the next scan.
+   * @throws the last error of any job, so that `diag workers` shows it
+   */
   async function step(signal: AbortSignal): Promise<number> {
     await look(signal)
-    // A purge may wait for this round, and a restart begins it again.
+    // Keep the pass moving, because a purge may be waiting for it and a restart would start it
+    // over.
     if (round !== undefined) paced.noteChange()
     const last = failure
     failure = undefined
@@ -183,7 +231,7 @@ export function rewriter(
     return appliedIndex !== whole.index && components.clock.monotonicMs() >= whole.againAtMs
   }
 
-  /** Watches the next files of the round, or begins one if it is due. */
+  /** Adds the next files of the full pass to the watch list, starting a new pass if one is due. */
   async function advanceRound(view: View, signal: AbortSignal): Promise<void> {
     if (round === undefined && !isWholeDue(view)) return
     round ??= { wideChanges, index: view.appliedIndex, files: 0 }
@@ -197,7 +245,7 @@ export function rewriter(
     round = undefined
   }
 
-  /** The untidy files that may need work. */
+  /** Yields the untidy files that may need work, with their segments. */
   async function* filesToScan(view: View, signal: AbortSignal) {
     await advanceRound(view, signal)
     const turn = yieldEvery(TURN_FILES)
@@ -209,7 +257,10 @@ export function rewriter(
     }
   }
 
-  /** One job that fails must not hold up the others. */
+  /**
+   * Runs the jobs that are due and returns the updated schedule. A failing job does not block the
+   * others.
+   */
   async function runDue(
     jobs: readonly Job[],
     before: Schedule,
@@ -226,7 +277,7 @@ export function rewriter(
         if (!(await run(signal))) time.dueMs = Number.POSITIVE_INFINITY
       } catch (err) {
         signal.throwIfAborted()
-        // A published folder, or too many short chunks.
+        // The data is a published folder or has too many short chunks, so retrying won't help.
         const isUnsuitable = toDpsError(err).code === 'INVALID_ARGUMENT'
         time.dueMs = isUnsuitable ? Number.POSITIVE_INFINITY : clock.monotonicMs() + time.retryMs
         time.retryMs = Math.min(RETRY_MS_MAX, 2 * time.retryMs)
@@ -249,7 +300,7 @@ export function rewriter(
       const { version, coding, sizeBytes } = record
       const waitMs = coding === undefined && sizeBytes < EXTENT_BYTES ? QUIET_MS : 0
       const run = (signal: AbortSignal) => rewriteExtent(view, extent, version, signal)
-      // The code that a policy names may change, too.
+      // The key includes the erasure code, because a policy's code can change too.
       const code = possibleCode(policyNamesOf(record), policyOf, nodes)
       return { key: `extent ${extent} ${version} ${code?.data} ${code?.parity}`, waitMs, run }
     })
@@ -288,13 +339,16 @@ export function rewriter(
     return new Set(nodes.flatMap(({ peerId, isOnline }) => (isOnline ? peerId : [])))
   }
 
-  /** The number of nodes that can take a slice now. */
+  /** Returns the number of nodes that can currently store a slice. */
   function takers(): number {
     const nodes = components.writes.nodes()
     return nodes.filter((node) => node.isCounted && node.isOnline && node.freeBytes > 0).length
   }
 
-  /** Whether this node is the one that acts, among the holders that it can reach. */
+  /**
+   * Checks whether this node is responsible for a job. `number` selects one of the extent's
+   * reachable, non-pending holders.
+   */
   function isTurn({ holders }: ExtentRecord, number: number, online: ReadonlySet<string>): boolean {
     const able = holders.filter(({ peerId, state }) => state !== 'pending' && online.has(peerId))
     return able[number % able.length]?.peerId === self
@@ -313,14 +367,15 @@ export function rewriter(
     for await (const fileIds of contentsOfExtents(view, [extent], { signal })) {
       cids.push(...fileIds.filter((id) => sliceNumber(record, id) === undefined).map(cidOfBytes))
     }
-    // It is divided first.
+    // An oversized file is split into segments first.
     if (record.sizeBytes > EXTENT_BYTES && cids.some(({ bytes }) => needsSegments(view, bytes))) {
       return true
     }
     const code = possibleCode(policies, policiesOf(view), takers())
     const counted = components.writes.nodes().filter(({ isCounted }) => isCounted).length
     const isPurged = record.coding?.slices.some((fileId) => purgeOf(view, fileId) !== undefined)
-    // Whole copies would take twice the space until a node that is away or full can take its slice.
+    // Wait until an offline or full node can store its slice, because full copies would take twice
+    // the space in the meantime.
     if (code === undefined && !isPurged && possibleCode(policies, policiesOf(view), counted)) {
       throw new DpsError('UNAVAILABLE', 'too few nodes can take a slice now')
     }
@@ -347,7 +402,7 @@ export function rewriter(
     return true
   }
 
-  /** The manifests and chunks of these contents, each once. */
+  /** Returns the manifests and chunks of the given objects, without duplicates. */
   async function blocksOf(cids: readonly CID[], signal: AbortSignal): Promise<UnloadedBlock[]> {
     const blocks = new Map<string, UnloadedBlock>()
     for (const cid of cids) {
@@ -383,7 +438,7 @@ export function rewriter(
     return writing({ wanted, signal }, async (write) => {
       await rewriteContent(write, cid, content, { sources: [cid], without: isDropped })
       log.debug({ cid: String(cid) }, 'rewrote a file')
-      // If the segments are the same as before, another attempt would change nothing either.
+      // If the segments have not changed, another attempt would not change them either.
       return false
     })
   }
@@ -408,12 +463,16 @@ function policyNamesOf({ policies }: ExtentRecord): string[] {
   return policies.map(({ policy }) => policy)
 }
 
-/** Extents still name former members as holders. A node has no record before the cluster has its own. */
+/**
+ * Checks that a holder has not been removed from the cluster, because extents may still list former
+ * members. A node without a record counts as a member, because node records exist only once the
+ * cluster record does.
+ */
 function isMember(view: View, peerId: string): boolean {
   return readNode(view, peerId)?.state !== 'removed'
 }
 
-/** Whether these blocks can be striped, and whether that saves space. */
+/** Checks whether these blocks can be erasure-coded, and whether doing so saves space. */
 function isWorthCoding(blocks: readonly UnloadedBlock[], code: ErasureCode): boolean {
   const chunks = blocks.filter(({ kind }) => kind === 'chunk')
   const sizeOf = (some: readonly UnloadedBlock[]) =>

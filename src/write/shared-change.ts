@@ -1,14 +1,18 @@
-/** Makes several commands one change for `undo`. Its number is the log index of the first one. */
+/**
+ * Groups several commands into a single change for `undo`. The change's number is the log index of
+ * the first command.
+ */
 export class SharedChange {
-  /** 0 until the first command has been answered. */
+  /** The number of the change, or 0 until the first command has succeeded. */
   number = 0
   #first: Promise<unknown> | undefined
 
   /**
-   * Runs a command of this change. Until there is a number, commands run one at a time.
+   * Runs a command as part of this change. Commands run one at a time until the change has a
+   * number.
    *
-   * @param execute puts `change` into the command
-   * @param indexOf returns the log index of the command
+   * @param execute runs the command, which must include the given `change` field
+   * @param indexOf extracts the command's log index from its result
    */
   async run<T>(
     execute: (shared: { change?: number }) => Promise<T>,

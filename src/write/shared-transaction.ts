@@ -1,6 +1,7 @@
 /**
- * Lets small writes that follow each other closely use one transaction. That saves rows of the state on every node, and a
- * lease on each holder. An open transaction keeps new garbage on its holders, so a shared one lives for a moment only.
+ * Lets a burst of small writes share one transaction. This saves state rows on every node and a
+ * lease on each holder. An open transaction prevents its holders from collecting new garbage, so a
+ * shared transaction is kept short-lived.
  */
 import {
   PUT_PURPOSE,
@@ -10,32 +11,44 @@ import {
   type WriteTransactions,
 } from './transaction.js'
 
-/** A longer pause after a write ends a series of writes. */
+/** Idle time after which a burst of writes is considered finished. */
 const PAUSE_MS = 100
-/** Sharing costs two commands, so the first writes of a series have transactions of their own. */
+/**
+ * Number of writes at the start of a burst that get their own transactions, because sharing one
+ * costs two extra commands.
+ */
 const UNSHARED_WRITES = 8
-/** No further write joins a transaction after this time. */
+/** Maximum age at which a shared transaction still accepts new writes. */
 const AGE_MS_MAX = 1000
-/** The same for its bytes. Holders delay their barriers for transactions above 5 MiB. */
+/**
+ * Maximum total size, in bytes, of the writes in one shared transaction. Holders delay their write
+ * barriers for transactions above 5 MiB.
+ */
 const BYTES_MAX = 4 * 1024 * 1024
 
 interface Shared {
   opening: Promise<WriteTransaction>
-  /** Set once it is open. */
+  /** Set once the transaction is open. */
   transaction?: WriteTransaction
   clusterId: string
   openedMs: number
   bytes: number
-  /** The writes that use it. Invariant: it is closed only when there are none. */
+  /**
+   * Number of writes that are using the transaction. It is never closed while this is above zero.
+   */
   writes: number
 }
 
+/**
+ * Provides transactions for small writes, switching to a shared transaction during a burst of
+ * writes.
+ */
 export class SharedTransactions {
   readonly #transactions: Pick<WriteTransactions, 'open'>
   readonly #metadata: TransactionComponents['metadata']
   /** The transaction that the next write may join. */
   #current: Shared | undefined
-  /** The number of writes in the current series, and of those that haven't ended. */
+  /** Number of writes in the current burst. `#running` counts those that have not finished. */
   #series = 0
   #running = 0
   #pause: NodeJS.Timeout | undefined
@@ -49,10 +62,11 @@ export class SharedTransactions {
   }
 
   /**
-   * Runs a write that adds no segments. `work` must end or abandon its transaction.
+   * Runs a write that adds no segments, in either its own or a shared transaction. `work` must call
+   * `end` or `abandon` on the transaction.
    *
    * @param signal must be the same for all writes
-   * @throws UNAVAILABLE without a leader; the errors of `work`
+   * @throws UNAVAILABLE if there is no leader; the errors of `work`
    */
   async run<T>(
     bytes: number,
@@ -70,7 +84,10 @@ export class SharedTransactions {
     }
   }
 
-  /** No further write joins the current transaction. It is closed after its last write. */
+  /**
+   * Stops new writes from joining the current shared transaction. It is closed once its last write
+   * finishes.
+   */
   retire(): void {
     const shared = this.#current
     this.#current = undefined
@@ -88,7 +105,7 @@ export class SharedTransactions {
       const { name, lease } = shared.transaction
       return await work({ name, lease, isShared: true, isOver: false, end() {}, abandon() {} })
     } catch (error) {
-      // The transaction may have been closed.
+      // The transaction may have been closed, so don't reuse it.
       if (this.#current === shared) this.#current = undefined
       throw error
     } finally {
@@ -102,7 +119,7 @@ export class SharedTransactions {
     const nowMs = performance.now()
     const last = this.#current
     const isSpent = last && (nowMs - last.openedMs > AGE_MS_MAX || last.bytes + bytes > BYTES_MAX)
-    // Without a quorum, a write fails before its bytes are sent.
+    // Without a quorum, a write should fail before it sends any data.
     if (isSpent || last?.clusterId !== clusterId || leader === undefined) this.retire()
     this.#current ??= {
       opening: this.#transactions.open(PUT_PURPOSE, signal),

@@ -1,18 +1,27 @@
-/** A transaction lets a put commit entries, and its lease protects the stored chunks until then. */
+/**
+ * Manages write transactions. A transaction allows a put to commit entries, and its lease protects
+ * the stored chunks from garbage collection until then.
+ */
 import { type MetadataClient, transactionOf, type View } from '../metadata/index.js'
 import type { Lease, References } from '../store/index.js'
 import type { LocalPlacements, TransactionName } from './local-placements.js'
 
 /**
- * The local lease lasts longer than any put. The one in the cluster is renewed while the put
- * runs.
+ * TTL of the local lease, chosen to outlast any put. The transaction in the cluster has a shorter
+ * TTL and is renewed while the put runs.
  */
 const LEASE_TTL_MS = 24 * 3600 * 1000
-/** After this long without a renewal, the leader may close a transaction. */
+/** TTL of a write transaction. If it is not renewed within this time, the leader may close it. */
 const TRANSACTION_TTL_MS = 10 * 60 * 1000
-/** A spare transaction is used within this time, so that two renewals can be tried before it expires. */
+/**
+ * Maximum age at which a spare transaction is still used. This leaves time for two renewal attempts
+ * before it expires.
+ */
 const SPARE_MS = 3 * 60 * 1000
-/** So many writes at the same time need one command each. */
+/**
+ * Maximum number of spare transactions. Up to this many concurrent writes need only one command
+ * each.
+ */
 const SPARE_MAX = 64
 
 export interface TransactionComponents {
@@ -22,10 +31,13 @@ export interface TransactionComponents {
   peerId: string
 }
 
-/** Opens the transactions of one node. */
+/** Opens write transactions for this node, using pre-opened spare ones where possible. */
 export class WriteTransactions {
   readonly #components: TransactionComponents
-  /** Transactions that commits have opened for later writes, the youngest last. The leader closes those that stay unused. */
+  /**
+   * Transactions that earlier commits opened in advance for later writes, newest last. The leader
+   * closes those that remain unused.
+   */
   #spare: (TransactionName & { openedAtMs: number })[] = []
   #opened = 0
 
@@ -33,38 +45,51 @@ export class WriteTransactions {
     this.#components = components
   }
 
-  /** Needs a command only if there is no spare transaction. */
+  /**
+   * Opens a write transaction and its local lease. This needs a cluster command only if there is no
+   * spare transaction.
+   */
   async open(
     purpose: typeof PUT_PURPOSE | typeof REWRITE_PURPOSE,
     signal: AbortSignal,
   ): Promise<WriteTransaction> {
     const { placementSync, references } = this.#components
     await placementSync.ready({ signal })
-    // After a crash, nothing is freed until the transactions of this process are closed and their contents are kept.
+    // The lease can be volatile: after a crash, nothing is freed until this process's transactions
+    // are closed and their data is retained.
     const lease = await references.openLease({ ttlMs: LEASE_TTL_MS, purpose, isVolatile: true })
     try {
       const name = (await this.#takeSpare()) ?? (await this.#openNew(signal))
       this.#opened++
       return new WriteTransaction(this.#components, name, lease)
     } catch (error) {
-      // If the cluster has opened the transaction after all, it expires by itself, because nothing
-      // uses it.
+      // If the cluster did open the transaction, it will expire on its own, because nothing renews
+      // it.
       await lease.release()
       throw error
     }
   }
 
-  /** For `PutCommand.nextTtlMs`. Undefined if no further spare transaction is useful, as after the only write of a process. */
+  /**
+   * The value for `PutCommand.nextTtlMs`, which makes a commit open a spare transaction. Undefined
+   * if another spare would not be useful, for example after a process's first write.
+   */
   get nextTtlMs(): number | undefined {
     return this.#opened > 1 && this.#spare.length < SPARE_MAX ? TRANSACTION_TTL_MS : undefined
   }
 
-  /** @param openedAtMs the time of this machine before the command was sent that has opened it */
+  /**
+   * Registers a spare transaction that a commit has opened.
+   * @param openedAtMs the local wall-clock time just before the command that opened it was sent
+   */
   addSpare(name: TransactionName, openedAtMs: number): void {
     this.#spare.push({ ...name, openedAtMs })
   }
 
-  /** Call it after a failed commit: if its transaction was closed, the spare ones may be closed too. */
+  /**
+   * Discards all spare transactions. Call it after a failed commit, because if that transaction was
+   * closed, the spare ones may have been closed too.
+   */
   forgetSpare(): void {
     this.#spare = []
   }
@@ -72,10 +97,10 @@ export class WriteTransactions {
   async #takeSpare(): Promise<TransactionName | undefined> {
     const { metadata } = this.#components
     const { clusterId, leader } = metadata.status()
-    // Without a quorum, a write fails before its bytes are sent.
+    // Without a quorum, a write should fail before it sends any data.
     if (leader === undefined) return undefined
     const view = await metadata.read({ stale: true })
-    // The date goes on while the machine sleeps, unlike the monotonic clock.
+    // Use the wall clock, because the monotonic clock stops while the machine sleeps.
     const nowMs = Date.now()
     this.#spare = this.#spare.filter(
       (spare) => spare.clusterId === clusterId && Math.abs(nowMs - spare.openedAtMs) < SPARE_MS,
@@ -97,13 +122,20 @@ export class WriteTransactions {
   }
 }
 
-/** A transaction as one write sees it. */
+/** The interface through which one write uses its transaction. */
 export interface TransactionUse
   extends Pick<WriteTransaction, 'name' | 'lease' | 'isOver' | 'end' | 'abandon'> {
-  /** True if other writes use it too. Then the write doesn't close it, and `end` and `abandon` have no effect. */
+  /**
+   * True if other writes share the transaction. The write then doesn't close it, and `end` and
+   * `abandon` have no effect.
+   */
   readonly isShared?: boolean
 }
 
+/**
+ * An open write transaction and its local lease. It renews itself periodically until `end` or
+ * `abandon` is called.
+ */
 export class WriteTransaction {
   readonly name: TransactionName
   readonly lease: Lease
@@ -117,7 +149,7 @@ export class WriteTransaction {
     this.name = name
     this.lease = lease
     const renew = { type: 'renewTransaction' as const, transactionId, ttlMs: TRANSACTION_TTL_MS }
-    // Not a `PacedWorker`, because a slow renewal must not delay the next one.
+    // This is not a `PacedWorker`, because a slow renewal must not delay the next one.
     this.#timer = setInterval(() => {
       // If the renewal fails, the commit will fail too and report the reason.
       components.metadata.execute(renew, { clusterId }).catch(() => {})
@@ -125,16 +157,23 @@ export class WriteTransaction {
     this.#timer.unref()
   }
 
+  /** True once `end` or `abandon` has been called. */
   get isOver(): boolean {
     return this.#over
   }
 
-  /** Ends the transaction after a command has closed it. */
+  /**
+   * Stops renewing the transaction and releases its lease. Call it after a command has closed the
+   * transaction.
+   */
   end(): void {
     this.#end(undefined)
   }
 
-  /** Ends the transaction when it is not known what it committed. Has no effect after `end`. */
+  /**
+   * Closes the transaction and then releases its lease. Use it when it is unknown what was
+   * committed. Has no effect after `end`.
+   */
   abandon(): void {
     this.#end(this.name)
   }
@@ -147,15 +186,19 @@ export class WriteTransaction {
   }
 }
 
-/** The name of the leases that other members hold for this transaction's chunks: `<clusterId>/<transactionId>`. Those that may end earlier have `#<number>` behind it. */
+/**
+ * Returns the name of the lease that other members hold for a transaction's chunks:
+ * `<clusterId>/<transactionId>`. Leases that can be released earlier have the suffix `#<number>`.
+ */
 export function leaseNameOf({ clusterId, transactionId }: TransactionName): string {
   return `${clusterId}/${transactionId}`
 }
 
 /**
- * Whether the transaction that such a lease belongs to has ended. False for leases with other names.
+ * Checks whether the transaction behind a lease name (see {@link leaseNameOf}) has been closed.
+ * Returns false for names in any other format.
  *
- * @param view a linearizable view: an older one may not have the transaction yet
+ * @param view must be linearizable, because a stale view may not contain the transaction yet
  */
 export function isEnded(view: View, clusterId: string, lease: string): boolean {
   const [, cluster, transaction] = /^(.+)\/(\d+)(?:#\d+)?$/.exec(lease) ?? []
@@ -163,7 +206,7 @@ export function isEnded(view: View, clusterId: string, lease: string): boolean {
   return cluster !== clusterId || transactionOf(view, Number(transaction)) === undefined
 }
 
-/** Purpose of the leases that puts hold. */
+/** The purpose label of leases held by puts. */
 export const PUT_PURPOSE = 'put'
-/** The same for the writes that the node makes by itself. `gc` prints it. */
+/** The purpose label of leases held by background rewrites. `gc` prints it. */
 export const REWRITE_PURPOSE = 'rewrite in the background'

@@ -1,4 +1,4 @@
-/** How many copies a write makes, and how many it needs. */
+/** Determines how many copies a write aims for, and how many it requires. */
 
 import { DpsError, plural } from '../base/index.js'
 import type { ErasureCode } from '../content/index.js'
@@ -14,30 +14,45 @@ import {
   vaultNamed,
 } from '../metadata/index.js'
 
-/** The default of {@link WantedCopies.copiesMin}. */
+/** Default value of {@link WantedCopies.copiesMin}. */
 const COPIES_MIN = 2
 
-/** The number of copies that a put makes of each file. */
+/** The redundancy that a put must give each file. */
 export interface WantedCopies {
-  /** The name of the policy. */
+  /** The name of the storage policy. */
   policy: string
-  /** The number of whole copies, also of small files under an erasure code. */
+  /** The number of full copies. Under an erasure code, this applies to small files. */
   copies: number
-  /** A put waits until so many exist, or until all nodes that answer have the file if there are fewer. */
+  /**
+   * The number of copies that a put waits for. If fewer nodes are responding, it waits until all of
+   * those have the file.
+   */
   copiesMin: number
-  /** The number of zones among which the copies are spread. */
+  /** The number of zones across which the copies are spread. */
   zones?: number
-  /** Set if the put fails with fewer copies: the name of the policy that says so. */
+  /**
+   * The name of the policy that makes `copiesMin` mandatory. If set, the put fails with fewer
+   * copies.
+   */
   strictPolicy?: string
-  /** The erasure code of large files. Undefined: whole copies only. */
+  /** The erasure code for large files, or undefined to use only full copies. */
   code?: ErasureCode
-  /** Set if each holder must have a whole file however large it is, because peers of the swarm fetch it from one provider. */
+  /**
+   * Set if every holder must store the entire file, regardless of its size, because swarm peers
+   * fetch it from a single provider.
+   */
   isWhole?: boolean
-  /** Set if the content exists, and its former holders are released for the new ones. */
+  /**
+   * Set if the write rewrites existing data, whose old holders will be released in favor of the new
+   * ones.
+   */
   isRewrite?: boolean
 }
 
-/** The copies that a new file gets under the policy with this name. @throws NOT_FOUND if there is no such policy */
+/**
+ * Returns the redundancy that a new file gets under the named storage policy.
+ * @throws NOT_FOUND if there is no such policy
+ */
 export function copiesOfPut(view: View, policy: string): WantedCopies {
   const { minCopies, zones, announce } = policyOf(view, policy)
   const copies = copiesWanted([policy], policiesOf(view))
@@ -54,8 +69,9 @@ export function copiesOfPut(view: View, policy: string): WantedCopies {
 }
 
 /**
- * Whether a write may refer to a cold content in place of its bytes: no peer needs them, its policy allows that vault, the vault is not
- * known to lack a part, and no other cluster may be pruning it.
+ * Checks whether a write may refer to data in cold storage instead of storing it again. This
+ * requires that no swarm peer needs the data, that the policy allows that vault, that the vault is
+ * not known to be missing part of it, and that no other cluster could be pruning the vault.
  */
 export function mayStayCold(
   view: View,
@@ -69,8 +85,10 @@ export function mayStayCold(
 }
 
 /**
- * @param problem the reason why there are no more copies
- * @throws UNAVAILABLE if a policy demands more copies than these
+ * Enforces a policy's minimum number of copies. Does nothing if the policy has no mandatory
+ * minimum.
+ * @param problem explains why there are not more copies
+ * @throws UNAVAILABLE if the policy requires more than `copies`
  */
 export function checkCopies(
   copies: number,

@@ -1,6 +1,17 @@
 /**
- * The one way in: every protocol stores files through a `Write`. Only this folder chooses holders, decides what enough
- * copies are, and commits.
+ * The entry point of the write path. Every protocol stores files through a `Write`, so that only
+ * this module chooses holders, decides how many copies are enough, and commits.
+ *
+ * A write opens a transaction, sends file data to its holders, and then commits entries to the
+ * namespace. Data is always durable before an entry refers to it. Until then, the transaction's
+ * leases protect the chunks from garbage collection. If a write is interrupted, its uncommitted
+ * files never become visible, and their chunks are collected once the transaction is closed.
+ *
+ * `Writes` exists once per node and holds what all writes share: the memory budget, the spare
+ * transactions, and knowledge of slow holders. It also batches small files from separate calls into
+ * one write, because a write has a fixed cost comparable to that of several such files. `Write`
+ * connects the parts that do the work: `FileWriter` splits files into extents, `Copies` sends them,
+ * and `Commits` commits the entries in order.
  *
  * @example
  * const write = await writes.begin({ wanted: copiesOfPut(view, policy), caller, signal })
@@ -8,7 +19,7 @@
  *   const file = await write.addStored(cid, sizeBytes) // or `beginFile` for a stream
  *   return await write.commit({ place, content, attributes }, file)
  * } finally {
- *   write.close() // gives up whatever wasn't committed
+ *   write.close() // discards anything that wasn't committed
  * }
  */
 
@@ -75,12 +86,18 @@ import {
 } from './transaction.js'
 import { mayStayCold, type WantedCopies } from './wanted-copies.js'
 
-/** The most small files of different calls in one write. */
+/** Maximum number of small files from separate calls that are batched into one write. */
 const SHARED_FILES_MAX = 256
-/** The holders can store the files of one such write while the cluster commits those of another. */
+/**
+ * Maximum number of batched writes in flight. With two, the holders can store one batch while the
+ * cluster commits the other.
+ */
 const SHARED_WRITES_MAX = 2
 
-/** Each attempt sees the current segments, so more than two are rarely needed. */
+/**
+ * Number of attempts for a write that fails with CONTENT_GONE. Each attempt sees the current
+ * segments, so more than two are rarely needed.
+ */
 const GONE_ATTEMPTS = 3
 
 export interface WritesComponents {
@@ -90,7 +107,7 @@ export interface WritesComponents {
   store: CopiesComponents['store']
   network: CopiesComponents['network'] & Pick<FilesNetwork, 'release'>
   files: {
-    /** Stores everything below `cid` that is missing on this node. */
+    /** Fetches and stores all blocks under `cid` that are missing on this node. */
     complete(
       cid: CID,
       options: { lease: Lease; signal: AbortSignal; from: { membersOnly: boolean } },
@@ -98,9 +115,15 @@ export interface WritesComponents {
   }
   /** Returns the nodes of the cluster that may hold files, including this one. */
   nodes(): readonly ClusterNode[]
-  /** Returns the peer ids of the part-time nodes that should get new files. @default none */
+  /**
+   * Returns the peer ids of the part-time nodes that should receive new files.
+   * @default none
+   */
   partTimeNodes?: (() => readonly string[]) | undefined
-  /** Whether this node knows of damage on its disks. It reports a loss only after a repair has failed. */
+  /**
+   * Returns whether this node has detected corruption on its disks. This is needed because the node
+   * reports a loss only after a repair has failed.
+   */
   hasQuarantined?: (() => boolean) | undefined
   /** Peer id of this node. */
   peerId: string
@@ -108,16 +131,30 @@ export interface WritesComponents {
   log: Log
 }
 
-/** The ids of the request appear in the logs of the holders and the leader. */
+/**
+ * Options for starting a write. The request ids appear in the logs of the holders and the leader.
+ */
 export interface WriteInit extends RequestIds {
   wanted: WantedCopies
-  /** Each commit checks the rights that this caller has then. Undefined for the node itself and its owner. */
+  /**
+   * The caller whose permissions are checked at each commit. Undefined for the node itself and its
+   * owner.
+   */
   caller: Caller | undefined
-  /** Its commits belong to this change, which has other commands too. Their results then name the ids of the entries. */
+  /**
+   * Makes the write's commits part of a larger change for `undo`. Their results then include the
+   * ids of the entries.
+   */
   change?: SharedChange | undefined
-  /** Is asked for each block before this disk and the members. Returns verified bytes, or undefined. */
+  /**
+   * An extra block source that is tried before the local disk and other members. Returns verified
+   * bytes, or undefined if it doesn't have the block.
+   */
   loadFirst?(...block: Parameters<LoadManifest>): Promise<Uint8Array | undefined>
-  /** True if all blocks come with one call, and the only commit follows at once. Its results have no path and no copies. */
+  /**
+   * True if all blocks are added in one call, immediately followed by the only commit. The results
+   * then omit the path and the number of copies.
+   */
   isBatch?: boolean | undefined
   signal: AbortSignal
 }
@@ -131,8 +168,9 @@ interface WriteComponents extends WritesComponents {
 }
 
 /**
- * Repeats a write whose shared segments were removed or rewritten before its commit (the reason CONTENT_GONE), with
- * three attempts in all. `attempt` must begin a new write, and be able to get the bytes again.
+ * Runs a write, and retries it if segments that it shares were removed or rewritten before its
+ * commit (reason CONTENT_GONE). Makes up to three attempts. Each call of `attempt` must start a new
+ * write and be able to read the data again.
  */
 export async function repeatIfGone<T>(attempt: () => Promise<T>): Promise<T> {
   for (let left = GONE_ATTEMPTS - 1; ; left--) {
@@ -144,19 +182,20 @@ export async function repeatIfGone<T>(attempt: () => Promise<T>): Promise<T> {
   }
 }
 
-/** A file that waits for a shared write. */
+/** A small file that is queued for a batched write. */
 interface SmallFile {
   tree: SmallTree
   item: PutItem
   init: Omit<WriteInit, 'change'>
-  /** Equal for files that can share a write. */
+  /** Batching key. Only files with the same key can share a write. */
   kind: string
 }
 
 function likeTheFirst(waiting: readonly SmallFile[]): SmallFile[] {
   const batch = new Map<string, SmallFile>()
   for (const each of waiting) {
-    // Two files with the same path would get the same version, which is the log index of their command.
+    // Two files with the same path must not share a command, because both would get its log index
+    // as their version.
     const { directoryId, names } = each.item.place
     const path = `${directoryId}/${names.join('/')}`
     if (batch.has(path) || each.kind !== waiting[0]!.kind) continue
@@ -173,7 +212,7 @@ async function isIntact(components: WriteComponents, view: View, { bytes }: CID)
   )
 }
 
-/** Whether this node lacks chunks of a whole copy that no other node can deliver. */
+/** Checks whether this node is missing chunks of a full copy that no other node can supply. */
 async function isDamagedHere(
   { holderChoice, store, peerId }: WriteComponents,
   view: View,
@@ -186,15 +225,16 @@ async function isDamagedHere(
   return false
 }
 
-/** Begins the writes of one node. They share their memory, and what is known about slow holders. */
+/** Starts the writes of one node. They share a memory budget and information about slow holders. */
 export class Writes {
   readonly #components: WriteComponents
   readonly #shared: SharedTransactions
-  /** The number of small files in running writes. */
+  /** Number of small files in the batched writes that are in flight. */
   #smallFiles = 0
   readonly #small = new Batcher<SmallFile, EntryChange>({
     concurrency: SHARED_WRITES_MAX,
-    // A write costs as much as several files, so a second one begins only if that doesn't make the writes smaller.
+    // A write costs as much as several files, so start a second one only if that doesn't make the
+    // batches smaller.
     choose: (waiting) => (waiting.length < this.#smallFiles ? [] : likeTheFirst(waiting)),
     handle: (batch) => this.#commitTogether(batch),
   })
@@ -211,27 +251,39 @@ export class Writes {
     this.#shared = new SharedTransactions(transactions, components.metadata)
   }
 
-  /** The nodes that may hold files, including this one. */
+  /** Returns the nodes that may hold files, including this one. */
   nodes(): readonly ClusterNode[] {
     return this.#components.nodes()
   }
 
-  /** Loads blocks from this disk, or else from the holders of a content. Stores nothing. */
+  /**
+   * Returns a function that loads blocks from the local disk, or else from the holders of `root`.
+   * Fetched blocks are not stored.
+   */
   loader(root: CID, signal?: AbortSignal): LoadManifest {
     return blockLoader(this.#components, root, { signal })
   }
 
-  /** Whether each part of a content is on nodes that are online and have lost nothing, or in a sound vault. */
+  /**
+   * Checks whether every part of a file is available, either on online nodes that have not lost any
+   * data or in a healthy vault.
+   */
   isIntact(view: View, cid: CID): Promise<boolean> {
     return isIntact(this.#components, view, cid)
   }
 
-  /** The number of nodes that must fail before a content can't be read. Their losses don't count. */
+  /**
+   * Returns the number of online nodes that would have to fail to make a file unreadable. Data loss
+   * that those nodes have reported is not taken into account.
+   */
   copiesOnline(view: View, cid: CID): number {
     return this.#components.holderChoice.onlineCounter()(view, cid.bytes)
   }
 
-  /** Opens a write transaction. The caller must close the write. @throws UNAVAILABLE without a leader */
+  /**
+   * Starts a write by opening a transaction. The caller must close the write.
+   * @throws UNAVAILABLE if there is no leader
+   */
   async begin(init: WriteInit): Promise<Write> {
     const purpose = init.wanted.isRewrite ? REWRITE_PURPOSE : PUT_PURPOSE
     return new Write(
@@ -242,17 +294,21 @@ export class Writes {
   }
 
   /**
-   * Stores and commits a file of one chunk. Files that arrive while others are being committed share a write, a message
-   * to each holder, a command, and so a change for `undo`.
+   * Stores and commits a single-chunk file. Files that arrive while others are being committed are
+   * batched: they share one write, one message to each holder and one command, and so form a single
+   * change for `undo`.
    *
-   * @param init.signal ends the writes of other files too
+   * @param init.signal also aborts the other files in the batch
    */
   commitSmall(tree: SmallTree, item: PutItem, init: SmallFile['init']): Promise<EntryChange> {
     const kind = JSON.stringify(init.wanted) + callerKey(init.caller)
     return this.#small.add({ tree, item, init, kind })
   }
 
-  /** Ends the transaction that small files share, so that its lease doesn't keep garbage from a collection. */
+  /**
+   * Closes the transaction shared by small writes once they finish, so that its lease doesn't block
+   * garbage collection.
+   */
   endSharedTransaction(): void {
     this.#shared.retire()
   }
@@ -282,7 +338,10 @@ export class Writes {
   }
 }
 
-/** Stores files under one policy, and commits them. All its commits are one change for `undo`. Call `close` at its end. */
+/**
+ * Stores files under one storage policy and commits them. All of its commits form a single change
+ * for `undo`. Call `close` when done.
+ */
 export class Write {
   readonly wanted: WantedCopies
   readonly caller: Caller | undefined
@@ -294,7 +353,10 @@ export class Write {
   readonly #copies: Copies
   readonly #commits: Commits
   readonly #loadFirst: WriteInit['loadFirst']
-  /** True if this node may have segments or slices of this write. It learns from the state that it must keep them. */
+  /**
+   * True if this node may hold segments or slices of this write. It finds out from the replicated
+   * state that it must keep them.
+   */
   #placesLater = false
   #hasFailed = false
 
@@ -330,30 +392,33 @@ export class Write {
     })
   }
 
-  /** The number of its transaction. */
+  /** The id of the write's transaction. */
   get id(): number {
     return this.#transaction.name.transactionId
   }
 
-  /** The number of this change for `undo`. 0 before its first commit. */
+  /** The number that identifies this write's change for `undo`, or 0 before the first commit. */
   get change(): number {
     return this.#commits.change
   }
 
-  /** Protects what is stored on this disk until the write has ended. */
+  /**
+   * The lease that protects the write's local chunks from garbage collection until the write ends.
+   */
   get lease(): Lease {
     return this.#transaction.lease
   }
 
-  /** Whether a whole command has failed. Then begin another write. */
+  /** Whether a command has failed as a whole. If so, start a new write. */
   get hasFailed(): boolean {
     return this.#commits.hasFailed || this.#hasFailed
   }
 
   /**
-   * Begins a file whose blocks arrive one after the other.
+   * Starts a file whose blocks will be streamed in order.
    *
-   * @param options.isContinuation spreads its first extent like the later ones. Otherwise this node gets a copy
+   * @param options.isContinuation places the first extent on any nodes, like the later ones. By
+   *   default, this node gets a copy of it
    */
   beginFile({ isContinuation = false } = {}): FileWriter {
     const { holderChoice } = this.#components
@@ -382,7 +447,10 @@ export class Write {
     return this.#extentWriter(open, code)
   }
 
-  /** Begins an extent that replaces another one. @param isCoded false: whole copies, whatever the policy is */
+  /**
+   * Starts an extent that will replace an existing one.
+   * @param isCoded if false, the extent is stored as full copies regardless of the policy
+   */
   beginExtent({ isCoded }: { isCoded: boolean }): ExtentWriter {
     this.#placesLater = true
     return this.#extentWriter(() => {
@@ -403,7 +471,10 @@ export class Write {
     return new ExtentWriter({ open, code, random, signal: this.#signal })
   }
 
-  /** Stores files that fit into one chunk each. They share one message to each holder. */
+  /**
+   * Stores files that each fit into a single chunk, sending one message to each holder for all of
+   * them.
+   */
   async addSmall(trees: readonly Pick<SmallTree, 'cid' | 'blocks'>[]): Promise<WrittenFile[]> {
     const extent = this.#extentWriter(() => this.#copies.beginOwn())
     await extent.add(blocksOf(trees))
@@ -412,11 +483,12 @@ export class Write {
   }
 
   /**
-   * Stores a file or a published folder whose blocks are on this disk or in `sources`. Nothing is sent if the cluster
-   * has it. The caller must keep the blocks on this disk until the commit.
+   * Stores a file or published folder whose blocks are on the local disk or in `sources`. Nothing
+   * is sent if the cluster already has it. The caller must protect the local blocks from garbage
+   * collection until the commit.
    *
-   * @param options.file has got some of the blocks already
-   * @throws NOT_FOUND if a block is neither here nor in a source
+   * @param options.file a writer that has already received some of the blocks
+   * @throws NOT_FOUND if a block is neither on this node nor in a source
    */
   async addStored(
     cid: CID,
@@ -428,7 +500,8 @@ export class Write {
     }
     const isWhole = this.wanted.isWhole || sizeBytes <= SMALL_BYTES
     const [first = cid, ...others] = this.wanted.isRewrite ? [] : (sharing.sources ?? [])
-    // Whole copies share no segments, so all their blocks are asked for at the holders of the first source.
+    // Unsegmented files request all blocks from the holders of the first source, so fetch the other
+    // sources beforehand.
     if (file === undefined ? isWhole : this.wanted.isWhole) await this.#fetchAll(others)
     const written =
       file === undefined && isWhole
@@ -437,7 +510,10 @@ export class Write {
     return { ...written, isUnleased: true }
   }
 
-  /** Whether the cluster has the content, and no reason is known why it couldn't be read. */
+  /**
+   * Checks whether the cluster already stores this file, with no known reason why it would be
+   * unreadable.
+   */
   async isKept(cid: CID): Promise<boolean> {
     const view = await this.#view()
     return (
@@ -447,7 +523,10 @@ export class Write {
     )
   }
 
-  /** Stores those of the contents on this disk that the cluster has, each from its own holders. */
+  /**
+   * Fetches the given files to the local disk, each from its own holders. Files that the cluster
+   * doesn't have are skipped.
+   */
   async #fetchAll(cids: readonly CID[]): Promise<void> {
     if (cids.length === 0) return
     const options = { lease: this.lease, signal: this.#signal, from: { membersOnly: true } }
@@ -456,7 +535,10 @@ export class Write {
       await this.#components.files.complete(cid, options)
   }
 
-  /** Makes whole copies, preferably on the holders of the first source, and sends only the blocks that these lack. */
+  /**
+   * Stores full copies of a file, preferably on the holders of the first source, and sends only the
+   * blocks that they are missing.
+   */
   async #addWhole(cid: CID, first: CID): Promise<WrittenFile> {
     const signal = this.#signal
     const view = await this.#view()
@@ -472,7 +554,7 @@ export class Write {
     return { cid, newBytes: copies.newBytes, end }
   }
 
-  /** Like {@link Writes.loader}. */
+  /** Returns a block loader like {@link Writes.loader} that tries `WriteInit.loadFirst` first. */
   loader(root: CID): LoadManifest {
     const load = blockLoader(this.#components, root, { signal: this.#signal })
     const first = this.#loadFirst
@@ -480,19 +562,26 @@ export class Write {
   }
 
   /**
-   * Adds an entry to the next commit, without waiting for it. Entries are committed in the order of the calls. `outcome`
-   * rejects if this entry was refused, which doesn't affect the others.
+   * Queues an entry for the next commit without waiting for that commit. Entries are committed in
+   * call order. `outcome` rejects if the cluster rejects this entry, which doesn't affect the other
+   * entries.
    */
   add(item: PutItem, file?: WrittenFile): Promise<{ outcome: Promise<Committed> }> {
     return this.#commits.add(item, file)
   }
 
-  /** Resolves when all entries that were added are committed. @throws the error of a command that failed as a whole */
+  /**
+   * Waits until all entries added so far are committed.
+   * @throws the error of a command that failed as a whole
+   */
   drain(): Promise<void> {
     return this.#commits.drain()
   }
 
-  /** Commits the last entries with the command that ends the write. @returns the outcome of each one */
+  /**
+   * Commits the final entries and ends the write, using the same command for both.
+   * @returns the outcome of each of these entries
+   */
   async finish(
     last: readonly { item: PutItem; file: WrittenFile }[] = [],
   ): Promise<Promise<Committed>[]> {
@@ -502,14 +591,18 @@ export class Write {
     return outcomes
   }
 
-  /** Commits the only entry, and ends the write. @throws the reason why the entry was refused */
+  /**
+   * Commits the write's only entry and ends the write.
+   * @throws the error with which the entry was rejected
+   */
   async commit(item: PutItem, file: WrittenFile): Promise<Committed> {
     const [outcome] = await this.finish([{ item, file }])
     return outcome!
   }
 
   /**
-   * Executes a command other than `put` that makes the cluster keep what was written. Waits for a barrier first.
+   * Executes a command other than `put` that makes the cluster keep the written data. Waits for a
+   * local write barrier first.
    *
    * @throws CANCELLED if the write was closed; the errors of the command
    */
@@ -519,7 +612,7 @@ export class Write {
     const { metadata, store } = this.#components
     const signal = this.#signal
     this.#placesLater = true
-    // The blocks must be durable before the cluster counts on them.
+    // The blocks must be durable before the cluster relies on them.
     await store.barrier({ signal })
     if (this.#transaction.isOver) throw new DpsError('CANCELLED', 'the write was closed')
     const { clusterId } = this.#transaction.name
@@ -546,7 +639,10 @@ export class Write {
     return this.#components.metadata.read({ stale, signal: this.#signal })
   }
 
-  /** Gives up whatever wasn't committed. The holders keep the blocks until they know which ones were committed. */
+  /**
+   * Closes the write and discards anything that wasn't committed. The holders keep the blocks until
+   * they learn which ones were committed.
+   */
   close(): void {
     this.#copies.close()
     this.#leases.close()

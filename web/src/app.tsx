@@ -1,4 +1,4 @@
-/** Logs in, then shows the drive. */
+/** The root component, which logs in and then shows the drive. */
 import { useEffect, useState } from 'react'
 import { appTicket } from './api/devices'
 import { ApiError } from './api/rpc'
@@ -16,15 +16,15 @@ import { useStore } from './state/store'
 import { openTransfers } from './state/transfers'
 import { driveOf, linkOf } from './state/uploads/destination'
 
-/** A guest has opened a link. */
+/** The guest link's secret, if the page was opened through one. */
 const link = linkInAddress()
 if (link !== undefined) openTransfers(linkOf(link))
 
 type State = 'opening' | 'open' | 'closed' | 'away' | 'cut off'
 
-/** Logs in once for each page load, because the code in the address works only once. */
+/** The login attempt. It runs once per page load, because the code in the URL is single-use. */
 const session = openSession().then(learnPerson)
-// The app shows this error.
+// Avoid an unhandled rejection. `App` displays the error.
 session.catch(() => {})
 
 function stateAfter(error: unknown): State {
@@ -32,13 +32,14 @@ function stateAfter(error: unknown): State {
   return error.code === 'unavailable' ? 'cut off' : 'closed'
 }
 
+/** Shows the guest page, the login form or the drive, depending on the URL and the session. */
 export function App() {
   const [state, setState] = useState<State>('opening')
   const [isTrust, setTrust] = useState(location.hash === '#trust')
   const [ticket, setTicket] = useState(appTicket)
   useEffect(() => {
     const follow = () => {
-      // A page logs in only when it loads.
+      // Login codes are only read on page load.
       if (location.hash.startsWith('#login=')) location.reload()
       setTrust(location.hash === '#trust')
       setTicket(appTicket())

@@ -1,3 +1,4 @@
+/** Entry point of the web app. */
 import { StrictMode } from 'react'
 import { createRoot } from 'react-dom/client'
 import { App } from './app'

@@ -1,41 +1,45 @@
 /**
- * Blocks: each one seals the metadata at one position of the log, and names the block before it. A block is a
- * short text, so that people and other programs can read and check it.
+ * Formats, parses and validates history blocks. Each block seals the metadata at one position in
+ * the log and contains the hash of the previous block. A block is a short text, so that both humans
+ * and other programs can read and verify it.
  */
 import { hash } from 'node:crypto'
 import { DpsError, majorityOf } from '../../base/index.js'
 import type { PageName } from '../tree/page.js'
 import { isSignedBy, type NoteSignature } from './note.js'
 
-/** A history block: it seals the metadata at one position of the log. See docs/internals/formats.md#blocks. */
+/**
+ * A history block, which seals the metadata at one position in the log. See
+ * docs/internals/formats.md#blocks.
+ */
 export interface Block {
   /** The id of the cluster. */
   readonly cluster: string
-  /** The position in the chain, from 1. */
+  /** Position of the block in the chain, starting at 1. */
   readonly height: number
   /** The hash of the previous block, or {@link NO_BLOCK}. */
   readonly previous: BlockHash
-  /** The cluster's time, in milliseconds since the epoch. */
+  /** Cluster time of the seal, in milliseconds since the Unix epoch. */
   readonly timeMs: number
   /** The term and index of the log entry at which the state was sealed. */
   readonly term: number
   readonly index: number
-  /** The root of the tree with the sealed state. */
+  /** Root page of the tree that holds the sealed state. */
   readonly root: PageName
-  /** The numbers of files, folders and symbolic links in the sealed state. */
+  /** Number of files, folders and symbolic links in the sealed state. */
   readonly files: number
   readonly folders: number
   readonly links: number
-  /** Total size of all contents. Equal contents count once. */
+  /** Total size, in bytes, of all file content. Identical content is counted once. */
   readonly bytes: number
   /** The peer ids of the voters, sorted. More than half of them must sign the block. */
   readonly voters: readonly string[]
 }
 
-/** The sha2-256 of the block's text in hexadecimal digits. The signatures don't belong to the text. */
+/** Hex-encoded SHA-256 hash of a block's text. The hash does not cover the signatures. */
 export type BlockHash = string
 
-/** The `previous` of the first block. */
+/** Value of `previous` in the first block, which has no predecessor. */
 export const NO_BLOCK: BlockHash = '0'.repeat(64)
 
 const TITLE = 'dps-node block 1'
@@ -54,7 +58,10 @@ const FIELDS = {
   bytes: /^\d{1,16}$/,
 }
 
-/** The canonical text of a block, which is hashed and signed: a title, then one `name value` line for each field. */
+/**
+ * Returns the canonical text of a block, which is what gets hashed and signed: a title line,
+ * followed by one `name value` line per field.
+ */
 export function formatBlock(block: Block): string {
   const { timeMs, voters, ...fields } = block
   const values: Record<string, string | number> = {
@@ -66,8 +73,8 @@ export function formatBlock(block: Block): string {
 }
 
 /**
- * Parses the text of a block. Accepts only the exact output of `formatBlock`, so a block has only one text
- * and one hash.
+ * Parses the text of a block. Only the exact output of `formatBlock` is accepted, so that each
+ * block has exactly one text and one hash.
  *
  * @throws INVALID_ARGUMENT for any other text
  */
@@ -93,20 +100,22 @@ export function parseBlock(text: string): Block {
   } as unknown as Block
   const isSorted = block.voters.every((voter, n) => n === 0 || block.voters[n - 1]! < voter)
   if (block.voters.length === 0 || !isSorted) throw invalid('its voters are not in order')
-  // Rejects numbers beyond 2^53, leading zeros, days that don't exist, and any other text that `formatBlock`
-  // doesn't write.
+  // Reject numbers above 2^53, leading zeros, nonexistent dates, and any other text that
+  // `formatBlock` would not produce.
   if (Number.isNaN(block.timeMs) || formatBlock(block) !== text) {
     throw invalid('its form is not canonical')
   }
   return block
 }
 
+/** Returns the hash that identifies a block, given its canonical text without signatures. */
 export function blockHash(text: string): BlockHash {
   return hash('sha256', text, 'hex')
 }
 
 /**
- * Returns what is wrong with the position of a block in its chain, or undefined.
+ * Checks that a block correctly follows its predecessor in the chain. Returns a description of the
+ * problem, or undefined if there is none.
  *
  * @param previous the previous block, or undefined for the first block
  */
@@ -124,8 +133,11 @@ export function linkProblem(block: Block, previous: Block | undefined): string |
 }
 
 /**
- * Returns why the signatures of a block are not valid, or undefined. They don't prove who the voters are: anybody can
- * make a block with voters of their own. Only a block that is known already proves that.
+ * Checks that a majority of the block's voters have signed it. Returns a description of the
+ * problem, or undefined if there is none.
+ *
+ * Valid signatures don't prove that the voters are genuine, because anyone can create a block that
+ * lists their own voters. Only an already trusted block can establish that.
  *
  * @throws INVALID_ARGUMENT if a signer is not an Ed25519 peer id
  */

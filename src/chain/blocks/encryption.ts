@@ -1,9 +1,12 @@
-/** Encrypts the pages and files of a history with a key that only the members of the cluster have. */
+/** Encrypts the pages and files of the history with a key that only cluster members have. */
 import { createCipheriv, createDecipheriv, createHmac, hkdfSync } from 'node:crypto'
 import { assert, DpsError, MirroredFile, SerialQueue } from '../../base/index.js'
 
 export const HISTORY_KEY_BYTES = 32
-/** The first byte of everything that is encrypted. Text and compressed pages never begin with it. */
+/**
+ * Marker byte at the start of all encrypted data. Text and compressed pages never start with this
+ * byte.
+ */
 const MARK = 0x07
 const ID_BYTES = 4
 const NONCE_BYTES = 12
@@ -11,14 +14,15 @@ const TAG_BYTES = 16
 const HEAD_BYTES = 1 + ID_BYTES + NONCE_BYTES
 
 /**
- * Deterministic encryption with AES-256-GCM (NIST SP 800-38D). The keys are derived from the secret with HKDF-SHA-256
- * (RFC 5869). The nonce is an HMAC of the content, so equal pages stay equal and are stored once. Two encrypted copies
- * only reveal whether their contents are equal.
+ * A key for deterministic encryption with AES-256-GCM (NIST SP 800-38D). Subkeys are derived from
+ * the secret with HKDF-SHA-256 (RFC 5869). The nonce is an HMAC of the plaintext, so identical
+ * pages have identical ciphertexts and can still be deduplicated. Comparing two ciphertexts reveals
+ * only whether their plaintexts are equal.
  */
 export class HistoryKey {
-  /** 32 bytes. */
+  /** The 32-byte secret from which the subkeys are derived. */
   readonly secret: Uint8Array
-  /** Names the key without revealing it: 8 hexadecimal digits. */
+  /** Identifier of the key, as 8 hexadecimal digits. It reveals nothing about the secret. */
   readonly id: string
   readonly #encryption: Uint8Array
   readonly #nonces: Uint8Array
@@ -33,7 +37,10 @@ export class HistoryKey {
     this.#nonces = derived('nonce', HISTORY_KEY_BYTES)
   }
 
-  /** Returns the byte 0x07, the key's id (4 bytes), the nonce (12), the ciphertext, and the tag (16). */
+  /**
+   * Encrypts `bytes`. The result consists of the marker 0x07, the key id (4 bytes), the nonce (12
+   * bytes), the ciphertext and the authentication tag (16 bytes).
+   */
   encrypt(bytes: Uint8Array): Uint8Array {
     const nonce = createHmac('sha256', this.#nonces).update(bytes).digest().subarray(0, NONCE_BYTES)
     const cipher = createCipheriv('aes-256-gcm', this.#encryption, nonce)
@@ -41,7 +48,11 @@ export class HistoryKey {
     return new Uint8Array(Buffer.concat([...parts, cipher.final(), cipher.getAuthTag()]))
   }
 
-  /** @throws DATA_LOSS if the bytes were changed */
+  /**
+   * Authenticates and decrypts the output of `encrypt`.
+   *
+   * @throws DATA_LOSS if the data has been modified
+   */
   decrypt(bytes: Uint8Array): Uint8Array {
     try {
       const nonce = bytes.subarray(1 + ID_BYTES, HEAD_BYTES)
@@ -55,13 +66,19 @@ export class HistoryKey {
   }
 }
 
-/** The id of the key with which these bytes are encrypted. Undefined if they are not encrypted. */
+/**
+ * Returns the id of the key that `bytes` were encrypted with, or undefined if they are not
+ * encrypted.
+ */
 export function keyIdOf(bytes: Uint8Array): string | undefined {
   if (bytes[0] !== MARK || bytes.length < HEAD_BYTES + TAG_BYTES) return undefined
   return Buffer.from(bytes.subarray(1, 1 + ID_BYTES)).toString('hex')
 }
 
-/** Returns the file with the secrets of {@link HistoryKeys}: one on each line, in hexadecimal. It is never empty. */
+/**
+ * Returns the file that stores the secrets of {@link HistoryKeys}, hex-encoded and one per line. A
+ * valid file is never empty.
+ */
 export function historyKeysFile(path: string): MirroredFile<Uint8Array[]> {
   return new MirroredFile(path, (bytes) => {
     const lines = bytes
@@ -73,14 +90,18 @@ export function historyKeysFile(path: string): MirroredFile<Uint8Array[]> {
   })
 }
 
-/** The keys that a node knows, stored in a file that only its owner can read. */
+/** The history keys known to this node. They are stored in a file that only its owner can read. */
 export class HistoryKeys {
   readonly #path: string
   readonly #keys = new Map<string, HistoryKey>()
-  /** One after the other: each write replaces the whole file. */
+  /** Serializes writes, because each write replaces the whole file. */
   readonly #writing = new SerialQueue()
 
-  /** @throws DATA_LOSS if the file is corrupt and has no intact copy */
+  /**
+   * Loads the keys from the file at `path`.
+   *
+   * @throws DATA_LOSS if the file is corrupt and has no intact copy
+   */
   constructor(path: string) {
     this.#path = path
     const file = historyKeysFile(path)
@@ -97,11 +118,16 @@ export class HistoryKeys {
     this.#keys.set(key.id, key)
   }
 
+  /** Returns the key with the given id, or undefined if this node doesn't have it. */
   find(id: string): HistoryKey | undefined {
     return this.#keys.get(id)
   }
 
-  /** Saves the file with one more key. @param write must store the text so that only the owner can read it */
+  /**
+   * Adds a key and rewrites the key file.
+   *
+   * @param write writes the file, and must make it readable only by its owner
+   */
   add(key: HistoryKey, write: (path: string, text: string) => Promise<void>): Promise<void> {
     return this.#writing.run(async () => {
       const keys = new Map(this.#keys).set(key.id, key)
@@ -111,7 +137,12 @@ export class HistoryKeys {
     })
   }
 
-  /** @throws FAILED_PRECONDITION if the key is not known, DATA_LOSS if the bytes are damaged */
+  /**
+   * Decrypts `bytes` with the key whose id is in their header.
+   *
+   * @throws FAILED_PRECONDITION if the key is unknown
+   * @throws DATA_LOSS if the data is corrupt
+   */
   decrypt(bytes: Uint8Array): Uint8Array {
     const id = keyIdOf(bytes)
     const key = id && this.#keys.get(id)

@@ -3,12 +3,16 @@ import { DpsError, FORMAT } from '../../base/index.js'
 const START = `dps-history ${FORMAT}`
 
 /**
- * One line of an exported history (docs/internals/formats.md#exported-histories). For an encrypted page, `key` is the key's id.
+ * One line of an exported history (docs/internals/formats.md#exported-histories). If a page is
+ * encrypted, `key` is the id of its key.
  */
 export type ExportItem =
-  /** `level` is the feature level of the cluster. Missing for level 1. */
+  /** The header line. `level` is the cluster's feature level, and is omitted for level 1. */
   | { readonly format: string; readonly level?: number }
-  /** A signed note, and whether the file contains the pages of its state. */
+  /**
+   * A block as a signed note. `hasState` is true if the file also contains the pages of the block's
+   * state.
+   */
   | { readonly block: string; readonly hasState: boolean }
   | { readonly page: Uint8Array; readonly key?: string }
   | { readonly end: ExportEnd }
@@ -18,16 +22,21 @@ export interface ExportEnd {
   readonly pages: number
 }
 
-/** The first line of an export. It names the format. */
+/** The header line of an export, which identifies the file format. */
 export const EXPORT_START: ExportItem = { format: START }
 
-/** The number in the first line of an export of any format. Undefined for other lines. */
+/**
+ * Extracts the format version from the header line of an export, even if this program doesn't
+ * support that version. Returns undefined if `line` is not a header line.
+ */
 export function formatOfExport(line: string): number | undefined {
   const [, digits] = /^\{"format":"dps-history (\d{1,9})"/.exec(line) ?? []
   return digits === undefined ? undefined : Number(digits)
 }
 
-/** Returns one line of JSON, with its newline. A page is in base64. */
+/**
+ * Serializes an item as one line of JSON, including the trailing newline. Pages are base64-encoded.
+ */
 export function formatExportItem(item: ExportItem): string {
   return `${JSON.stringify(jsonOf(item))}\n`
 }
@@ -38,10 +47,10 @@ function jsonOf(item: ExportItem): object {
 }
 
 /**
- * Parses a line. Accepts only the exact output of `formatExportItem`.
+ * Parses one line of an exported history. Only the exact output of `formatExportItem` is accepted.
  *
- * @param line without its newline
- * @throws INVALID_ARGUMENT
+ * @param line the line without its trailing newline
+ * @throws INVALID_ARGUMENT for any other text
  */
 export function parseExportItem(line: string): ExportItem {
   const item = itemOf(line)

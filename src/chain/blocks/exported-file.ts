@@ -1,4 +1,4 @@
-/** Reads and checks an exported history, without a node and without its cluster. */
+/** Reads and verifies an exported history offline, without a running node or cluster. */
 import { closeSync, openSync, readSync } from 'node:fs'
 import { open } from 'node:fs/promises'
 import { DpsError, FORMAT, otherFormat, refuseNewerData, toDpsError } from '../../base/index.js'
@@ -10,7 +10,10 @@ import { formatOfExport, parseExportItem } from './export.js'
 import { parseNote } from './note.js'
 import { type ChainFault, type ChainSummary, checkChain } from './verify.js'
 
-/** Limits the memory for one line. The longest valid line contains a page of 64 KiB. */
+/**
+ * Maximum length of a line, in bytes, which bounds memory use. The longest valid line contains a 64
+ * KiB page.
+ */
 const LINE_BYTES_MAX = 2 ** 20
 const READ_BYTES = 2 ** 20
 
@@ -19,23 +22,29 @@ interface Place {
   length: number
 }
 
-/** An open file with an exported history. The caller must close it. */
+/** An open history export file. The caller must close it. */
 export class ExportedHistory {
-  /** The blocks with their signatures, from the first one on. */
+  /** All blocks as signed notes, oldest first. */
   readonly notes: readonly string[]
-  /** The id of the key with which the file is encrypted, if it is. */
+  /** Id of the key that the file is encrypted with, or undefined if it is not encrypted. */
   readonly keyId: string | undefined
-  /** The id of a key that is missing. Then only the blocks can be read, and not the states. */
+  /**
+   * Id of a key that the file needs but that is not available. If set, the blocks can be read but
+   * their states cannot.
+   */
   readonly unknownKey: string | undefined
-  /** The heights of the blocks whose states are in the file. */
+  /** Heights of the blocks whose states are included in the file. */
   readonly states: ReadonlySet<number>
   readonly pages: PageSource
   readonly #pages: FilePages
 
   /**
-   * @param keys decrypt the file, if it is encrypted
-   * @throws INVALID_ARGUMENT if the file is not an exported history, DATA_LOSS if a line is damaged or the end
-   * is missing, FAILED_PRECONDITION if it has another format
+   * Opens an exported history and indexes its pages.
+   *
+   * @param keys used to decrypt the file if it is encrypted
+   * @throws INVALID_ARGUMENT if the file is not an exported history
+   * @throws DATA_LOSS if a line is corrupt or the file is truncated
+   * @throws FAILED_PRECONDITION if the file has an unsupported format version
    */
   static async open(path: string, keys?: HistoryKeys): Promise<ExportedHistory> {
     const scanned = await scan(path, keys)
@@ -53,19 +62,25 @@ export class ExportedHistory {
   }
 
   /**
-   * @param height from 1
-   * @throws INVALID_ARGUMENT if the block is damaged, or there is none at this height
+   * Returns the block at the given height.
+   *
+   * @param height starts at 1
+   * @throws INVALID_ARGUMENT if the block is corrupt or doesn't exist
    */
   blockAt(height: number): Block {
     return parseBlock(parseNote(this.notes[height - 1] ?? '').text)
   }
 
+  /** Closes the file. Pages can no longer be read afterwards. */
   close(): void {
     this.#pages.close()
   }
 }
 
-/** Checks the blocks, and the states that are there. See {@link checkChain}. */
+/**
+ * Verifies the blocks of a saved history, along with any states that it includes. See
+ * {@link checkChain}.
+ */
 export function checkSaved({
   notes,
   states,
@@ -79,7 +94,7 @@ export function checkSaved({
 }
 
 /**
- * Checks an exported history. Yields each fault, and returns a summary.
+ * Verifies an exported history. Yields each fault and returns a summary.
  *
  * @throws the errors of {@link ExportedHistory.open}
  */
@@ -103,13 +118,16 @@ export async function* checkFile(
 interface Scan {
   notes: string[]
   states: Set<number>
-  /** The lines of pages, by the hashes of their bytes. */
+  /** Location of each page's line in the file, keyed by the page's hash. */
   places: Map<PageName, Place>
   keyId: string | undefined
   unknownKey: string | undefined
 }
 
-/** Remembers where the pages are, because all of them may not fit into the memory. */
+/**
+ * Reads the whole file once. For pages it records only their locations, because they may not all
+ * fit in memory.
+ */
 async function scan(path: string, keys: HistoryKeys | undefined): Promise<Scan> {
   const notes: string[] = []
   const states = new Set<number>()

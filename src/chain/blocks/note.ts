@@ -1,9 +1,9 @@
 /**
- * Signed notes: a text and signatures below it, all readable. Go's `golang.org/x/mod/sumdb/note` reads the
- * same format. https://c2sp.org/signed-note
+ * Signed notes: a human-readable text followed by its signatures. The format is specified at
+ * https://c2sp.org/signed-note and can be read by Go's `golang.org/x/mod/sumdb/note`.
  *
- * A signer is named by its peer id, which contains its public key. So a signature can be checked without any
- * list of keys.
+ * A signer is identified by its peer id, which embeds its public key, so signatures can be verified
+ * without a list of keys.
  */
 import { createPublicKey, hash, type KeyObject, verify } from 'node:crypto'
 import { base58btc } from 'multiformats/bases/base58'
@@ -17,25 +17,29 @@ export interface NoteSignature {
 }
 
 export interface Note {
-  /** Ends with a newline. */
+  /** The signed text, which ends with a newline. */
   readonly text: string
   readonly signatures: readonly NoteSignature[]
 }
 
 const NOTE_BYTES_MAX = 2 ** 16
-/** Limits the signatures of one note. A Raft cluster has far fewer voters. */
+/** Maximum number of signatures in one note. A Raft cluster has far fewer voters. */
 const SIGNATURES_MAX = 100
 const SIGNATURE_BYTES = 64
 const KEY_ID_BYTES = 4
 const PUBLIC_KEY_BYTES = 32
 const ALGORITHM_ED25519 = 1
 
-/** An Ed25519 peer id is these bytes and the public key, in base58btc. */
+/**
+ * Prefix of an Ed25519 peer id. The peer id is the base58btc encoding of this prefix followed by
+ * the public key.
+ */
 const PEER_ID_PREFIX = Uint8Array.of(0x00, 0x24, 0x08, 0x01, 0x12, 0x20)
 const PEER_ID_TEXT_MAX = 64
 
 /**
- * Writes a signed note (https://c2sp.org/signed-note): the text, an empty line, and one line for each signature.
+ * Formats a signed note (https://c2sp.org/signed-note): the text, an empty line, and one line per
+ * signature.
  *
  * @throws INVALID_ARGUMENT if a signer is not an Ed25519 peer id
  */
@@ -48,7 +52,8 @@ export function formatNote({ text, signatures }: Note): string {
 }
 
 /**
- * Parses a signed note. Accepts only the exact output of `formatNote`. Doesn't check the signatures.
+ * Parses a signed note without verifying its signatures. Only the exact output of `formatNote` is
+ * accepted.
  *
  * @throws INVALID_ARGUMENT for any other text
  */
@@ -74,18 +79,29 @@ function parseSignature(line: string): NoteSignature {
   return { signer, signature: bytes.subarray(KEY_ID_BYTES) }
 }
 
-/** Verifies an Ed25519 signature (RFC 8032). @throws INVALID_ARGUMENT if the signer is not an Ed25519 peer id */
+/**
+ * Verifies an Ed25519 signature (RFC 8032) of `text`.
+ *
+ * @throws INVALID_ARGUMENT if the signer is not an Ed25519 peer id
+ */
 export function isSignedBy(text: string, { signer, signature }: NoteSignature): boolean {
   return verify(null, Buffer.from(text), nodeKeyOf(signer), signature)
 }
 
-/** The key with which a node signs. @throws INVALID_ARGUMENT */
+/**
+ * Returns the public key that verifies a node's signatures.
+ *
+ * @throws INVALID_ARGUMENT if `peerId` is not an Ed25519 peer id
+ */
 function nodeKeyOf(peerId: string): KeyObject {
   const x = Buffer.from(publicKeyOf(peerId)).toString('base64url')
   return createPublicKey({ key: { kty: 'OKP', crv: 'Ed25519', x }, format: 'jwk' })
 }
 
-/** The key id at the start of a signature. Programs that have a list of keys use it to find the right key. */
+/**
+ * Computes the key id that precedes a signature. Verifiers that keep a list of keys use it to
+ * select the right key.
+ */
 function keyId(signer: string, publicKey: Uint8Array, algorithm = ALGORITHM_ED25519): Uint8Array {
   const named = Buffer.concat([Buffer.from(`${signer}\n`), Uint8Array.of(algorithm), publicKey])
   return hash('sha256', named, 'buffer').subarray(0, KEY_ID_BYTES)
@@ -96,7 +112,8 @@ function verifierKey(publicKey: Uint8Array): Uint8Array {
 }
 
 /**
- * The text that other programs need to check the signatures of a peer: `name+id+key`.
+ * Returns the verifier key, in the form `name+id+key`, that other programs need to verify a peer's
+ * signatures.
  *
  * @throws INVALID_ARGUMENT if the signer is not an Ed25519 peer id
  */
@@ -106,7 +123,11 @@ export function formatVerifier(signer: string): string {
   return `${signer}+${id}+${Buffer.from(verifierKey(publicKey)).toString('base64')}`
 }
 
-/** @throws INVALID_ARGUMENT */
+/**
+ * Extracts the raw public key from a peer id.
+ *
+ * @throws INVALID_ARGUMENT if `peerId` is not an Ed25519 peer id
+ */
 function publicKeyOf(peerId: string): Uint8Array {
   if (peerId.length <= PEER_ID_TEXT_MAX) {
     const bytes = decodeBase58(peerId)

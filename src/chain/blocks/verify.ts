@@ -1,4 +1,6 @@
-/** Checks a chain and the states that it seals, and names the blocks that are damaged. */
+/**
+ * Verifies a chain of blocks and the states that they seal, and reports which blocks are corrupt.
+ */
 import { toDpsError } from '../../base/index.js'
 import type { PageName } from '../tree/page.js'
 import type { PageSource } from '../tree/pages.js'
@@ -8,7 +10,7 @@ import { parseNote } from './note.js'
 
 export interface ChainFault {
   readonly height: number
-  /** What is wrong with the block at this height, for people. */
+  /** Human-readable description of what is wrong with the block. */
   readonly what: string
 }
 
@@ -21,19 +23,20 @@ export interface ChainSummary {
   readonly blocks: number
   /** The number of blocks with at least one fault. */
   readonly damaged: number
-  /** The number of blocks whose state was checked too. */
+  /** The number of blocks whose state was also verified. */
   readonly states: number
-  /** The id of a missing key without which the states could not be checked. */
+  /** Id of an unavailable encryption key that prevented the states from being verified. */
   readonly unknownKey?: string | undefined
 }
 
 /**
- * Checks blocks from the first one on. Yields each fault. Yields undefined after each intact page, so that
- * the caller can let other work run.
+ * Verifies a chain of blocks, oldest first, and yields each fault. It also yields undefined after
+ * each intact page, so that the caller can let other work run.
  *
- * @param notes undefined for a missing block
+ * @param notes the blocks as signed notes, with undefined in place of a missing block
  * @param stateOf returns the state that belongs to a block, if it is stored
- * @param heights of the notes, ascending, if they are only a part of the chain. Links across gaps are not checked
+ * @param heights the heights of `notes` in ascending order, if they are only part of the chain.
+ *   Links across gaps are not verified
  */
 export function* checkChain(
   notes: Iterable<string | undefined>,
@@ -66,23 +69,24 @@ export function* checkChain(
   return { blocks, damaged: damaged.size, states }
 }
 
-/** Checks the blocks of a chain one after the other, without their states. */
+/** Verifies the blocks of a chain one at a time, without verifying their states. */
 export class ChainCheck {
   #height = 0
   #block: Block | undefined
 
-  /** The latest block, unless it is damaged. */
+  /** The most recently checked block, or undefined if it was missing or corrupt. */
   get block(): Block | undefined {
     return this.#block
   }
 
   /**
-   * Checks the form of the next block, its signatures, and its link to the block before. After a damaged
-   * block the link isn't known, so only the damaged one is reported.
+   * Verifies the format and signatures of the next block, and its link to the previous block. If
+   * the previous block was corrupt, the link can't be verified and is skipped, so that only the
+   * corrupt block is reported.
    *
-   * @param note undefined if the block is missing
-   * @param height of the block, if some are left out before it
-   * @returns what is wrong with the block
+   * @param note the block as a signed note, or undefined if it is missing
+   * @param height the height of the block. Only needed if earlier blocks were skipped
+   * @returns a description of the problem, or undefined if the block is valid
    */
   next(note: string | undefined, height = this.#height + 1): string | undefined {
     const previous = height === this.#height + 1 ? this.#block : undefined

@@ -1,4 +1,6 @@
-/** Writes trees. Equal rows give equal pages and an equal root. */
+/**
+ * Builds trees deterministically: the same rows always produce the same pages and the same root.
+ */
 import { assert, DpsError } from '../../base/index.js'
 import type { CutRule } from './cut.js'
 import {
@@ -12,7 +14,7 @@ import {
 } from './page.js'
 import type { NewPage } from './pages.js'
 
-/** Cuts the rows of one level into pages. */
+/** Splits the rows of one tree level into pages. */
 export class LevelWriter {
   readonly #level: number
   readonly #cut: CutRule
@@ -20,18 +22,26 @@ export class LevelWriter {
   #rows: TreeRow[] = []
   #size = 0
 
-  /** @param emit gets each page, with its row for the level above */
+  /**
+   * Creates a writer for one level of a tree.
+   *
+   * @param emit called with each finished page and the row that refers to it from the level above
+   */
   constructor(level: number, cut: CutRule, emit: (row: TreeRow, page: NewPage) => void) {
     this.#level = level
     this.#cut = cut
     this.#emit = emit
   }
 
-  /** True if the next row begins a page. */
+  /** True if no page is open, so that the next row starts a new page. */
   get isBetweenPages(): boolean {
     return this.#rows.length === 0
   }
 
+  /**
+   * Appends a row to the current page, and finishes the page if the cut rule puts a boundary after
+   * the row.
+   */
   add(row: TreeRow): void {
     const [key, value] = row
     const rowBytes = key.length + value.length
@@ -40,7 +50,10 @@ export class LevelWriter {
     if (this.#cut(this.#level, this.#rows.length, this.#size, key, rowBytes)) this.endPage()
   }
 
-  /** Ends the last page of the level. */
+  /**
+   * Finishes and emits the current page, if it has any rows. Call this after the last row of the
+   * level.
+   */
   endPage(): void {
     if (this.isBetweenPages) return
     const bytes = encodePage(this.#level, this.#rows)
@@ -54,14 +67,17 @@ export class LevelWriter {
 
 interface Level {
   writer: LevelWriter
-  /** The row of the first page. It is added to the level above only when there is a second page. */
+  /**
+   * The parent row for the level's first page. It is added to the level above only once a second
+   * page exists.
+   */
   first: TreeRow | undefined
   pages: number
 }
 
 /**
- * Builds a tree from sorted rows. The memory doesn't grow with the number of rows: only one page of each
- * level is open.
+ * Builds a tree from sorted rows. Memory use doesn't grow with the number of rows, because only one
+ * page per level is open at a time.
  */
 export class TreeBuilder {
   readonly #cut: CutRule
@@ -70,14 +86,22 @@ export class TreeBuilder {
   readonly #levels: Level[] = []
   #lastKey: Uint8Array | undefined
 
-  /** @param bottom the level of the rows that `add` gets */
+  /**
+   * Creates a builder that passes each finished page to `write`.
+   *
+   * @param bottom the tree level of the rows passed to `add`
+   */
   constructor(cut: CutRule, write: (page: NewPage) => void, bottom = 0) {
     this.#cut = cut
     this.#write = write
     this.#bottom = bottom
   }
 
-  /** Adds the next row. Keys must ascend in byte order. @throws INVALID_ARGUMENT if the row is too large */
+  /**
+   * Adds the next row. Keys must be added in ascending byte order.
+   *
+   * @throws INVALID_ARGUMENT if the row is too large
+   */
   add(row: TreeRow): void {
     checkRow(row)
     assert(
@@ -112,7 +136,7 @@ export class TreeBuilder {
   finish(): PageName {
     for (const level of this.#levels) {
       level.writer.endPage()
-      // The only page of its level is the root.
+      // The first level that has only one page is the top, and that page is the root.
       if (level.pages === 1) return Buffer.from(level.first![1]).toString('hex')
     }
     const page = emptyPage()
@@ -121,13 +145,17 @@ export class TreeBuilder {
   }
 }
 
-/** The root of a tree without rows. */
+/** Returns the root page of an empty tree. */
 export function emptyPage(): NewPage {
   const bytes = encodePage(0, [])
   return { name: pageName(bytes), bytes }
 }
 
-/** @throws INVALID_ARGUMENT if the row is too large for a page */
+/**
+ * Checks that a row and its key are within the size limits.
+ *
+ * @throws INVALID_ARGUMENT if the row is too large for a page
+ */
 export function checkRow([key, value]: TreeRow): void {
   if (key.length > ROW_KEY_BYTES_MAX || key.length + value.length > ROW_BYTES_MAX) {
     throw new DpsError(

@@ -1,15 +1,17 @@
-/** A position in a tree. */
+/** A cursor for navigating a tree. */
 import type { Page, PageName } from './page.js'
 import { type PageSource, readChild, readPage } from './pages.js'
 
 /**
- * Moves through the rows of a tree in the order of their keys. On an inner page, the current row stands for
- * everything below it: `enter` goes into it, `next` skips it.
- * Everything that reads a page, the constructor too, throws DATA_LOSS if the page is missing or damaged.
+ * Iterates over the rows of a tree in key order. On an inner page, the current row represents a
+ * whole subtree: `enter` descends into it and `next` skips it.
+ *
+ * Every operation that reads a page, including the constructor, throws DATA_LOSS if the page is
+ * missing or corrupt.
  */
 export class TreeCursor {
   readonly #pages: PageSource
-  /** From the root to the current page, each with its current row. */
+  /** The pages from the root down to the current page, each with the index of its current row. */
   readonly #path: { page: Page; row: number }[]
 
   constructor(pages: PageSource, root: PageName) {
@@ -17,6 +19,7 @@ export class TreeCursor {
     this.#path = [{ page: readPage(pages, root), row: 0 }]
   }
 
+  /** The page that the cursor is currently on. */
   get page(): Page {
     return this.#path.at(-1)!.page
   }
@@ -26,22 +29,28 @@ export class TreeCursor {
     return this.#path.at(-1)!.row
   }
 
-  /** True behind the last row of the tree. */
+  /** True if the cursor is past the last row of the tree. */
   get isAtEnd(): boolean {
     return this.row === this.page.rows
   }
 
-  /** True if no page of the same level follows the current one. */
+  /** True if the current page is the last page on its level. */
   get isOnLastPage(): boolean {
     return this.#path.slice(0, -1).every(({ page, row }) => row === page.rows - 1)
   }
 
-  /** Goes to the first row below the current row of an inner page. */
+  /**
+   * Descends to the first row of the child page that the current row refers to. The cursor must be
+   * on an inner page.
+   */
   enter(): void {
     this.#path.push({ page: readChild(this.#pages, this.page, this.row), row: 0 })
   }
 
-  /** Goes to the next row. After the last row of a page, this is a row of a page above. */
+  /**
+   * Advances to the next row. After the last row of a page, the cursor moves up to the next row of
+   * an ancestor page.
+   */
   next(): void {
     const path = this.#path
     path.at(-1)!.row++
@@ -51,7 +60,7 @@ export class TreeCursor {
     }
   }
 
-  /** Goes to the first row of the next page of the same level. There must be one. */
+  /** Advances to the first row of the next page on the same level. That page must exist. */
   nextPage(): void {
     const { level, rows } = this.page
     this.#path.at(-1)!.row = rows - 1
@@ -60,8 +69,9 @@ export class TreeCursor {
   }
 
   /**
-   * Goes to the first row of a level whose key is not below `key`. If there is none, goes behind the last row
-   * of the last page. Pages on the way that are already open are not read again.
+   * Moves to the first row on `level` whose key is greater than or equal to `key`, or past the last
+   * row of the last page if there is no such row. Pages that are already on the cursor's path are
+   * not read again.
    */
   seek(key: Uint8Array, level = 0): void {
     for (let depth = 0; ; depth++) {

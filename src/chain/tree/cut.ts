@@ -1,19 +1,19 @@
 /**
- * The rule that ends pages. It looks only at the rows of the page itself, so equal rows make equal pages,
- * even if they were written in another order.
+ * The rule that determines page boundaries. It depends only on the rows of the current page, so the
+ * same rows produce the same pages regardless of the order in which they were written.
  */
 import { assert } from '../../base/index.js'
 
 const CUT_KEY_BYTES = 8
-/** The usual size of a page. */
+/** Target size of a page, in bytes. */
 const PAGE_BYTES = 2048
 const UNIT_BYTES = 256
 
 /**
- * Says whether a row is the last one of its page.
+ * Decides whether a page ends after the given row.
  *
- * @param rows the number of rows in the page, with this one
- * @param size the bytes of their keys and values
+ * @param rows the number of rows in the page, including this one
+ * @param size the total size, in bytes, of their keys and values
  */
 export type CutRule = (
   level: number,
@@ -24,25 +24,27 @@ export type CutRule = (
 ) => boolean
 
 /**
- * Content-defined page boundaries: a keyed hash (HalfSipHash-2-4) of a row's key decides whether the page ends after
- * this row. The chance grows with the cube of the page's size, so that most pages are about equally large. It is
- * certain at 16 KiB. Only whole numbers are used, because the last bits of powers and logarithms differ between
- * versions of Node.js. See docs/internals/formats.md#where-pages-end.
+ * Returns a rule for content-defined page boundaries. A keyed hash (HalfSipHash-2-4) of a row's key
+ * decides whether the page ends after that row. The probability grows with the cube of the page
+ * size, so that most pages are similar in size, and reaches 1 at 16 KiB. The rule uses only
+ * integers, because the last bits of powers and logarithms differ between versions of Node.js. See
+ * docs/internals/formats.md#where-pages-end.
  *
- * @param secret 8 bytes, equal on all members of a cluster. An attacker who knows it could choose names
- * that make each change rewrite most of the tree
- * @param pageBytes smaller pages make deeper trees, for tests
+ * @param secret 8 bytes that are the same on all members of a cluster. An attacker who knows them
+ *   could choose names that make every change rewrite most of the tree
+ * @param pageBytes the target page size. Tests use smaller pages to get deeper trees
  */
 export function cutRule(secret: Uint8Array, pageBytes = PAGE_BYTES): CutRule {
   assert(secret.length === CUT_KEY_BYTES, `the secret has ${secret.length} bytes`)
   assert(pageBytes <= PAGE_BYTES, 'larger pages could outgrow their format')
   const k0 = readU32(secret, 0)
   const k1 = readU32(secret, 4)
-  // For each byte of a row the chance is 4 x^3 / p^4, with x the page's size and p its usual size. This is a Weibull
-  // distribution. The factor gives it as a part of 2^32, with x in units.
+  // The probability of a cut per byte of a row is 4 x^3 / p^4, where x is the current page size and
+  // p the target size. This gives a Weibull distribution. `factor` scales the probability to 2^32,
+  // with x measured in `UNIT_BYTES`.
   const factor = (4 * 2 ** 32 * UNIT_BYTES ** 3) / (pageBytes * pageBytes * pageBytes * pageBytes)
   return (level, rows, size, key, rowBytes) => {
-    // Inner pages with a single row would let the tree grow without end.
+    // Inner pages with a single row would let the tree grow infinitely deep.
     if (level > 0 && rows < 2) return false
     const units = Math.floor(size / UNIT_BYTES)
     const chance = factor * units * units * units * rowBytes
@@ -52,7 +54,7 @@ export function cutRule(secret: Uint8Array, pageBytes = PAGE_BYTES): CutRule {
   }
 }
 
-/** HalfSipHash-2-4 with a result of 32 bits. https://github.com/veorq/SipHash */
+/** Computes HalfSipHash-2-4 with a 32-bit result. See https://github.com/veorq/SipHash */
 export function halfSipHash(k0: number, k1: number, bytes: Uint8Array): number {
   let v0 = k0 | 0
   let v1 = k1 | 0
@@ -90,7 +92,7 @@ function rotate(value: number, bits: number): number {
   return (value << bits) | (value >>> (32 - bits))
 }
 
-/** Little-endian, as SipHash reads its input. */
+/** Reads a 32-bit word in little-endian order, as SipHash requires. */
 function readU32(bytes: Uint8Array, at: number): number {
   return bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)
 }

@@ -1,41 +1,54 @@
 /**
- * Pages: sorted rows as bytes. A page is named by the sha2-256 of its bytes, so nobody can change a page
- * without changing its name, and with it the names of all pages above.
+ * The binary format of pages, which hold sorted rows. A page's name is the SHA-256 hash of its
+ * bytes, so modifying a page changes its name and the names of all its ancestors.
  *
- * u8 level │ u16 number of rows │ u16 length of the prefix │ prefix │ rows
- * row: u16 length of the key's suffix │ suffix │ u16 length of the value │ value
+ *   u8 level │ u16 number of rows │ u16 length of the prefix │ prefix │ rows
+ *   row: u16 length of the key's suffix │ suffix │ u16 length of the value │ value
  */
 import { hash } from 'node:crypto'
 import { DpsError } from '../../base/index.js'
 
-/** The sha2-256 of a page in hexadecimal digits. */
+/** Hex-encoded SHA-256 hash of a page. */
 export type PageName = string
 
 export type TreeRow = readonly [key: Uint8Array, value: Uint8Array]
 
 const PAGE_NAME_BYTES = 32
-/** Together with the rule that ends pages, these limits keep every page below `PAGE_BYTES_MAX`. */
+/**
+ * Maximum size, in bytes, of a row's key. Together with `ROW_BYTES_MAX` and the cut rule, this
+ * keeps every page below `PAGE_BYTES_MAX`.
+ */
 export const ROW_KEY_BYTES_MAX = 2048
-/** Largest size of a row: its key and its value together. */
+/** Maximum combined size, in bytes, of a row's key and value. */
 export const ROW_BYTES_MAX = 24 * 1024
 const PAGE_BYTES_MAX = 2 ** 16 - 1
-/** Each inner page has at least two rows, so 2^32 rows fit below this level. */
+/**
+ * Maximum level of a page. Each inner page has at least two rows, so this depth is enough for 2^32
+ * rows.
+ */
 const LEVEL_MAX = 32
 
 const HEAD_BYTES = 5
 const ROW_HEAD_BYTES = 4
 
+/** Returns the name of an encoded page, which is its hex-encoded SHA-256 hash. */
 export function pageName(bytes: Uint8Array): PageName {
   return hash('sha256', bytes, 'hex')
 }
 
+/**
+ * Compares two byte strings lexicographically, which is the order of keys in a tree. Returns -1, 0
+ * or 1.
+ */
 export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   return Buffer.compare(a, b)
 }
 
 /**
- * @param rows sorted by key, without duplicates, within the limits above
- * @returns the only bytes that these rows can have
+ * Encodes rows as a page.
+ *
+ * @param rows sorted by key, without duplicates, and within the size limits
+ * @returns the canonical encoding, which is the only valid one for these rows
  */
 export function encodePage(level: number, rows: readonly TreeRow[]): Uint8Array {
   const prefix = commonPrefix(rows)
@@ -59,8 +72,8 @@ export function encodePage(level: number, rows: readonly TreeRow[]): Uint8Array 
 }
 
 /**
- * Returns the length of the prefix that all keys share. The rows are sorted, so comparing the first and the
- * last key is enough.
+ * Returns the length of the prefix that all keys share. The rows are sorted, so comparing the first
+ * and the last key is enough.
  */
 function commonPrefix(rows: readonly TreeRow[]): number {
   if (rows.length === 0) return 0
@@ -71,23 +84,31 @@ function commonPrefix(rows: readonly TreeRow[]): number {
   return length
 }
 
-/** A decoded page. Level 0 has the rows of the tree. A row above names the page that ends with its key. */
+/**
+ * A decoded page. Pages on level 0 hold the tree's data rows. On higher levels, each row holds the
+ * last key and the name of a child page.
+ */
 export class Page {
   readonly name: PageName
   readonly level: number
   readonly rows: number
   readonly #bytes: Uint8Array
   readonly #prefix: number
-  /** Where each row begins, and at the end where the last one ends. */
+  /** Byte offset of each row, followed by the offset at which the last row ends. */
   readonly #starts: Uint16Array
 
-  /** @throws DATA_LOSS unless these are exactly the bytes that `encodePage` returns for the rows in them */
+  /**
+   * Decodes and validates a page.
+   *
+   * @throws DATA_LOSS if `bytes` is not exactly what `encodePage` would return for its rows
+   */
   constructor(name: PageName, bytes: Uint8Array) {
     if (bytes.length < HEAD_BYTES || bytes.length > PAGE_BYTES_MAX) {
       throw damaged(name, `it has ${bytes.length} bytes`)
     }
     this.name = name
-    // The methods of a `Buffer` take several times as long, and reading a tree calls them for each row.
+    // Use a plain `Uint8Array`, because `Buffer` methods are several times slower and are called
+    // for every row.
     this.#bytes = new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length)
     this.level = bytes[0]!
     this.rows = readU16(bytes, 1)
@@ -96,7 +117,7 @@ export class Page {
     if (this.rows === 0 && (this.level > 0 || bytes.length > HEAD_BYTES)) {
       throw damaged(name, 'it has no rows')
     }
-    // Each row takes some bytes, so this also limits the memory for the starts.
+    // Every row has a minimum size, so this check also bounds the memory allocated for `#starts`.
     if (this.rows * ROW_HEAD_BYTES > bytes.length - HEAD_BYTES - this.#prefix) {
       throw damaged(name, 'it is cut off')
     }
@@ -111,8 +132,8 @@ export class Page {
     for (let row = 0; row < rows; row++) {
       this.#starts[row] = at
       at += 2 + readU16(bytes, at)
-      // Beyond the end, `readU16` returns NaN. Then all later positions are NaN too, and the check below
-      // fails.
+      // Past the end of the page, `readU16` returns NaN. That makes all later offsets NaN, so the
+      // check below fails.
       const valueBytes = readU16(bytes, at)
       at += 2 + valueBytes
       if (!(at <= bytes.length)) throw damaged(name, 'it is cut off')
@@ -135,7 +156,10 @@ export class Page {
     return this.#bytes.subarray(at + 2, at + 2 + readU16(this.#bytes, at))
   }
 
-  /** Without objects for the two keys: this runs for each row of each page that is read. */
+  /**
+   * Checks whether the key of row `a` sorts before the key of row `b`. It avoids allocations,
+   * because it runs for every row of every page that is read.
+   */
   #isBefore(a: number, b: number): boolean {
     const bytes = this.#bytes
     const atA = this.#starts[a]! + 2
@@ -149,6 +173,7 @@ export class Page {
     return lengthA < lengthB
   }
 
+  /** Returns a copy of a row's full key, including the page's shared prefix. */
   key(row: number): Uint8Array {
     const suffix = this.#suffix(row)
     const key = new Uint8Array(this.#prefix + suffix.length)
@@ -157,7 +182,7 @@ export class Page {
     return key
   }
 
-  /** A view of the page's bytes. */
+  /** Returns a row's value as a view into the page's bytes, without copying. */
   value(row: number): Uint8Array {
     const at = this.#starts[row]!
     const valueAt = at + 2 + readU16(this.#bytes, at)
@@ -165,8 +190,8 @@ export class Page {
   }
 
   /**
-   * Compares the key and the value of a row with those of another page, without objects for them. It may return false
-   * for equal rows if the keys of the two pages share different prefixes.
+   * Checks, without allocating, whether a row has the same key and value as a row of another page.
+   * It may return false for equal rows if the two pages have different key prefixes.
    */
   hasRow(row: number, other: Page, otherRow: number): boolean {
     const at = this.#starts[row]!
@@ -180,13 +205,16 @@ export class Page {
     )
   }
 
-  /** The page that a row of an inner page names. */
+  /** Returns the name of the child page that a row of an inner page refers to. */
   child(row: number): PageName {
     const value = this.value(row)
     return Buffer.from(value.buffer, value.byteOffset, value.length).toString('hex')
   }
 
-  /** The first row whose key is not below `key`; `rows` if there is none. */
+  /**
+   * Returns the index of the first row whose key is greater than or equal to `key`, or `rows` if
+   * there is none.
+   */
   seek(key: Uint8Array): number {
     const prefix = this.#bytes.subarray(HEAD_BYTES, HEAD_BYTES + this.#prefix)
     const order = compareBytes(prefix, key.subarray(0, prefix.length))
@@ -225,7 +253,7 @@ function writeU16(bytes: Uint8Array, at: number, value: number): void {
   bytes[at + 1] = value
 }
 
-/** NaN beyond the end. */
+/** Reads a big-endian 16-bit integer. Returns NaN if the read goes past the end of `bytes`. */
 function readU16(bytes: Uint8Array, at: number): number {
   return bytes[at]! * 256 + bytes[at + 1]!
 }

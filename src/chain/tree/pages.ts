@@ -1,15 +1,16 @@
-/** The interface through which trees are read from a store of pages. */
+/** The interface for reading trees from a page store. */
 import { DpsError } from '../../base/index.js'
 import { Page, type PageName, pageName } from './page.js'
 
 export interface PageSource {
   /**
-   * Synchronous, because reading a tree follows one name after the other. The caller checks the bytes.
+   * Returns the bytes of a page, which the caller must verify. This is synchronous, because reading
+   * a tree is a series of dependent lookups.
    *
    * @returns undefined if the page is missing
    */
   get(name: PageName): Uint8Array | undefined
-  /** Called when a page is missing or has wrong bytes, so that the source can replace it. */
+  /** Called when a page is missing or corrupt, so that the source can replace it. */
   reportDamage?(name: PageName): void
 }
 
@@ -18,7 +19,11 @@ export interface NewPage {
   readonly bytes: Uint8Array
 }
 
-/** @throws DATA_LOSS if the page is missing or has other bytes than its name says */
+/**
+ * Reads a page, verifies its hash and decodes it.
+ *
+ * @throws DATA_LOSS if the page is missing or its hash doesn't match its name
+ */
 export function readPage(pages: PageSource, name: PageName): Page {
   const bytes = pages.get(name)
   const isIntact = bytes !== undefined && pageName(bytes) === name
@@ -31,10 +36,10 @@ export function readPage(pages: PageSource, name: PageName): Page {
 }
 
 /**
- * Reads a page that another page refers to.
+ * Reads the child page that a row of `parent` refers to.
  *
- * @throws DATA_LOSS if the page is missing or damaged, or has the wrong level or last key. Only signed wrong
- * roots can cause the latter
+ * @throws DATA_LOSS if the page is missing or corrupt, or if its level or last key doesn't match
+ *   the parent row. A mismatch is only possible if a malformed tree was signed
  */
 export function readChild(pages: PageSource, parent: Page, row: number): Page {
   const child = readPage(pages, parent.child(row))

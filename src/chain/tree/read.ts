@@ -1,14 +1,19 @@
-/** Reads trees. Unless it says otherwise, a function throws DATA_LOSS if a page is missing or damaged. */
+/**
+ * Functions for reading trees. Unless noted otherwise, they throw DATA_LOSS if a page is missing or
+ * corrupt.
+ */
 import { toDpsError } from '../../base/index.js'
 import { TreeCursor } from './cursor.js'
 import { compareBytes, type Page, type PageName, type TreeRow } from './page.js'
 import { type PageSource, readChild, readPage } from './pages.js'
 
 /**
- * Returns the value of a key, as a view on its page. Undefined if the tree doesn't have the key.
+ * Returns the value of a key as a view into its page, or undefined if the tree doesn't contain the
+ * key.
  *
- * @param cursor any position in the tree. Pages that it has open are not read again
- * @throws DATA_LOSS if a page is missing or damaged
+ * @param cursor may be at any position in the tree. Pages that are already on its path are not read
+ *   again
+ * @throws DATA_LOSS if a page is missing or corrupt
  */
 export function getRow(cursor: TreeCursor, key: Uint8Array): Uint8Array | undefined {
   cursor.seek(key)
@@ -17,10 +22,10 @@ export function getRow(cursor: TreeCursor, key: Uint8Array): Uint8Array | undefi
 }
 
 /**
- * The rows from `gte` up to `lt` (exclusive), in the order of their keys.
+ * Yields the rows from `gte` (inclusive) to `lt` (exclusive), in key order.
  *
- * @param cursor as for {@link getRow}. Nothing else may move it meanwhile
- * @throws DATA_LOSS if a page is missing or damaged
+ * @param cursor see {@link getRow}. It must not be moved by anything else during the iteration
+ * @throws DATA_LOSS if a page is missing or corrupt
  */
 export function* rowsOf(
   cursor: TreeCursor,
@@ -41,17 +46,18 @@ export function* rowsOf(
 
 export interface RowDifference {
   readonly key: Uint8Array
-  /** Undefined if the first tree doesn't have the key. */
+  /** The value in the first tree, or undefined if that tree doesn't contain the key. */
   readonly before: Uint8Array | undefined
-  /** Undefined if the second tree doesn't have the key. */
+  /** The value in the second tree, or undefined if that tree doesn't contain the key. */
   readonly after: Uint8Array | undefined
 }
 
 /**
- * The rows that differ between two trees, in the order of their keys. Pages that both trees have are not
- * read, so the time depends on the number of differences and not on the size of the trees.
+ * Yields the rows that differ between two trees, in key order. Pages that both trees share are not
+ * read, so the running time depends on the number of differences rather than on the size of the
+ * trees.
  *
- * @throws DATA_LOSS if a page is missing or damaged
+ * @throws DATA_LOSS if a page is missing or corrupt
  */
 export function* diffTrees(
   pages: PageSource,
@@ -67,7 +73,7 @@ export function* diffTrees(
     if (levelA > levelB) a.enter()
     else if (levelB > levelA) b.enter()
     else if (!a.isAtEnd && !b.isAtEnd && a.page.hasRow(a.row, b.page, b.row)) {
-      // On an inner page, everything below the two rows is equal too.
+      // Equal rows on inner pages mean that their whole subtrees are equal.
       a.next()
       b.next()
     } else if (levelA > 0) {
@@ -80,7 +86,10 @@ export function* diffTrees(
   }
 }
 
-/** Compares the current rows of two cursors, and moves beyond the one with the lower key, or both. */
+/**
+ * Compares the current rows of two cursors and returns their difference, if any. Advances the
+ * cursor with the lower key, or both cursors if the keys are equal.
+ */
 function compareRows(a: TreeCursor, b: TreeCursor): RowDifference | undefined {
   const keyA = a.isAtEnd ? undefined : a.page.key(a.row)
   const keyB = b.isAtEnd ? undefined : b.page.key(b.row)
@@ -95,9 +104,11 @@ function compareRows(a: TreeCursor, b: TreeCursor): RowDifference | undefined {
 }
 
 /**
- * Reads and checks all pages of a tree. Yields one value for each page: the fault of the page, or undefined.
+ * Reads and verifies all pages of a tree. Yields one value per page: a description of its fault, or
+ * undefined if it is intact.
  *
- * @param checked pages that are skipped, because other trees have them too. All pages of this one are added
+ * @param checked pages to skip because they were already verified as part of another tree. The
+ *   pages of this tree are added to the set
  */
 export function* checkTree(
   pages: PageSource,

@@ -1,4 +1,7 @@
-/** Changes trees. Only the pages that contain changed rows, and those above them, are read and written. */
+/**
+ * Updates trees incrementally. Only the pages that contain changed rows, and their ancestors, are
+ * read and written.
+ */
 import { assert } from '../../base/index.js'
 import { checkRow, emptyPage, LevelWriter, TreeBuilder } from './build.js'
 import { TreeCursor } from './cursor.js'
@@ -6,23 +9,25 @@ import type { CutRule } from './cut.js'
 import { compareBytes, Page, type PageName, type TreeRow } from './page.js'
 import { type PageSource, readPage } from './pages.js'
 
-/** A key with its new value, or with undefined if the key is removed. */
+/** A key and its new value. The value is undefined if the key is to be removed. */
 export type RowChange = readonly [key: Uint8Array, value: Uint8Array | undefined]
 
 export interface TreeUpdate {
   readonly root: PageName
-  /** The pages that only the new tree has. */
+  /** The pages that are in the new tree but not in the old one. */
   readonly added: ReadonlyMap<PageName, Uint8Array>
-  /** The pages that only the old tree has. */
+  /** The pages that are in the old tree but not in the new one. */
   readonly removed: ReadonlySet<PageName>
 }
 
 /**
- * Applies changes to a tree. The new root is the one that a `TreeBuilder` gives for the same rows. Yields
- * after each page that was read or written, so that the caller can let other work run.
+ * Applies changes to a tree. The new root is the same as the one that a `TreeBuilder` would produce
+ * for the resulting rows. Yields after each page that it reads or writes, so that the caller can
+ * let other work run.
  *
- * @param changes sorted by key, each key once. Removing an absent key changes nothing
- * @throws DATA_LOSS if a page is missing or damaged, INVALID_ARGUMENT if a row is too large
+ * @param changes sorted by key, without duplicates. Removing a key that doesn't exist has no effect
+ * @throws DATA_LOSS if a page is missing or corrupt
+ * @throws INVALID_ARGUMENT if a row is too large
  */
 export function* updateTree(
   pages: PageSource,
@@ -50,11 +55,11 @@ class Update {
   readonly #cut: CutRule
   readonly #old: TreeCursor
   /**
-   * The pages of the old tree that must be replaced. Pages that were read only to find others are not among
-   * them.
+   * The pages of the old tree that must be replaced. This excludes pages that were only read on the
+   * way to other pages.
    */
   readonly #replaced = new Set<PageName>()
-  /** The pages that were written to replace them. A page may be in both sets. */
+  /** The newly written pages. A page may be both here and in `#replaced`. */
   readonly #written = new Map<PageName, Uint8Array>()
 
   constructor(pages: PageSource, cut: CutRule, root: PageName) {
@@ -63,7 +68,10 @@ class Update {
     this.#old = new TreeCursor(pages, root)
   }
 
-  /** Rewrites one level after the other. The pages of a level are the rows of the level above. */
+  /**
+   * Rewrites the tree level by level, from the bottom up, and returns the new root. The pages that
+   * change on one level become the row changes for the level above.
+   */
   *run(changes: readonly RowChange[]): Generator<void, PageName, undefined> {
     const top = this.#old.page.level
     for (let level = 0; ; level++) {
@@ -73,7 +81,11 @@ class Update {
     }
   }
 
-  /** @returns the last keys of the replaced pages, and a row for each page that was written */
+  /**
+   * Applies changes to the pages of one level.
+   *
+   * @returns the last key of each replaced page, and a parent row for each written page
+   */
   *#rewriteLevel(level: number, changes: readonly RowChange[]) {
     const removed: Uint8Array[] = []
     const written: TreeRow[] = []
@@ -83,8 +95,8 @@ class Update {
     })
     for (let at = 0; at < changes.length; ) {
       this.#old.seek(changes[at]![0], level)
-      // Old and new pages both begin here. The loop ends where the next pages begin at the same row again:
-      // everything after it is unchanged.
+      // An old page and a new page both start here. The loop ends when the old and new page
+      // boundaries line up again, because the following pages are unaffected.
       for (;;) {
         const { page, isOnLastPage } = this.#old
         this.#replaced.add(page.name)
@@ -102,7 +114,11 @@ class Update {
     return { removed, written }
   }
 
-  /** @param rows a row for each page of the highest level of the old tree */
+  /**
+   * Completes the top of the tree, adding or removing levels as needed, and returns the new root.
+   *
+   * @param rows a parent row for each new page on the old tree's top level
+   */
   #finish(top: number, rows: readonly TreeRow[]): PageName {
     if (rows.length === 0) {
       const { name, bytes } = emptyPage()
@@ -117,7 +133,10 @@ class Update {
     return builder.finish()
   }
 
-  /** The root is the only page of its level, and no page below it is the only one of its level. */
+  /**
+   * Drops inner pages that have a single child from the top of the tree, and returns the resulting
+   * root. The root must be on the lowest level that has only one page.
+   */
   #lowestRoot(root: PageName): PageName {
     for (let name = root; ; ) {
       const bytes = this.#written.get(name)
@@ -135,7 +154,11 @@ class Update {
   }
 }
 
-/** Writes the rows of a page with the changes up to its last key. @returns the position of the next change */
+/**
+ * Writes the rows of a page, merged with the changes up to the page's last key.
+ *
+ * @returns the index of the first change that was not applied
+ */
 function* mergeRows(
   writer: LevelWriter,
   page: Page,
@@ -164,7 +187,10 @@ function* addChange(
   if (writer.isBetweenPages) yield
 }
 
-/** Merges two sorted lists. If a key is in both, the result has the written row. */
+/**
+ * Merges removed keys and written rows into one sorted list of changes. If a key is in both lists,
+ * the written row wins.
+ */
 function mergeChanges(removed: readonly Uint8Array[], written: readonly TreeRow[]): RowChange[] {
   const changes: RowChange[] = []
   let at = 0

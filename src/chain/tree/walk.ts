@@ -1,44 +1,58 @@
-/** Reads a tree whose pages arrive from elsewhere, and checks each page before it is used. */
+/**
+ * Traverses a tree whose pages come from an external source, and verifies each page before using
+ * it.
+ */
 import { DpsError } from '../../base/index.js'
 import { TreeCursor } from './cursor.js'
 import { compareBytes, Page, type PageName, pageName } from './page.js'
 import type { PageSource } from './pages.js'
 
-/** A page that another page refers to. */
+/** A reference from a parent page to a child page. */
 export interface PageLink {
   readonly name: PageName
   readonly level: number
-  /** The key of its last row. */
+  /** The key of the child page's last row. */
   readonly lastKey: Uint8Array
 }
 
-/** Finds all pages of a tree, from the root down. */
+/** Discovers all pages of a tree, from the root down. The caller fetches the pages. */
 export class TreeWalk {
   readonly #isKnown: (page: PageLink) => boolean
-  /** The pages that were found but not read yet. The root has no link. */
+  /**
+   * Pages that have been discovered but not yet read, each with the link from its parent. The root
+   * has no link.
+   */
   readonly #open = new Map<PageName, PageLink | undefined>()
 
-  /** @param isKnown true for a page that is skipped, with all pages below it */
+  /**
+   * Starts a walk at `root`.
+   *
+   * @param isKnown returns true if a page and its whole subtree should be skipped
+   */
   constructor(root: PageName, isKnown: (page: PageLink) => boolean) {
     this.#isKnown = isKnown
     this.#open.set(root, undefined)
   }
 
-  /** The names of at most `limit` pages that must be read next. Empty when the walk is complete. */
+  /**
+   * Returns the names of up to `limit` pages to read next, or an empty array when the walk is
+   * complete.
+   */
   next(limit: number): PageName[] {
     const names = [...this.#open.keys()]
     return names.slice(-limit)
   }
 
-  /** Leaves out a page that is lost, and so those below it. */
+  /** Skips a page that is lost, and therefore its whole subtree. */
   skip(name: PageName): void {
     this.#open.delete(name)
   }
 
   /**
-   * Checks a page that {@link next} has named, and queues its children.
+   * Verifies a page that {@link next} asked for, and queues its children.
    *
-   * @throws DATA_LOSS if these are not the bytes of this page, or if it is in a wrong place of the tree
+   * @throws DATA_LOSS if `bytes` don't match the page's name, or if the page doesn't fit its
+   *   position in the tree
    */
   add(name: PageName, bytes: Uint8Array): void {
     if (pageName(bytes) !== name) {
@@ -61,7 +75,10 @@ export class TreeWalk {
   }
 }
 
-/** Returns a function that says whether a tree contains a page, and so everything below it. */
+/**
+ * Returns a predicate that checks whether a tree contains a given page, and therefore that page's
+ * whole subtree.
+ */
 export function pagesOfTree(pages: PageSource, root: PageName): (page: PageLink) => boolean {
   const cursor = new TreeCursor(pages, root)
   const top = cursor.page.level

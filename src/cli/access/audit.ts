@@ -1,4 +1,4 @@
-/** The command `audit`. */
+/** The `audit` command, which prints the audit log. */
 
 import type { AuditEntry } from '../../contract/index.js'
 import type { CliCommand } from '../api/context.js'
@@ -14,6 +14,7 @@ interface AuditOptions {
   refused?: boolean
 }
 
+/** Runs `audit`: lists the changes and refused requests that match the filters, oldest first. */
 export const audit: CliCommand = async (context, _, options) => {
   const { count: limit, since, user: who = '', path = '', refused } = options as AuditOptions
   const { client } = await context.running()
@@ -25,7 +26,7 @@ export const audit: CliCommand = async (context, _, options) => {
     ...(since !== undefined && { sinceMs: pastTime('--since', since) }),
   }
   const { entries } = await client.access.listAudit(request, { signal: context.signal })
-  // The newest entry is last, as in other logs.
+  // Print the newest entry last, as other logs do.
   entries.reverse()
   if (context.json) for (const entry of entries) context.value(jsonOf(entry))
   else if (entries.length > 0) context.table(entries.map(rowOf), 4)
@@ -55,7 +56,10 @@ function rowOf(entry: AuditEntry): string[] {
   ]
 }
 
-/** `NamespaceService/RemovePath` → `remove path`. */
+/**
+ * Turns an RPC method name into a label for the table: `NamespaceService/RemovePath` becomes
+ * `remove path`.
+ */
 function actionOf(method: string): string {
   const name = method.split('/').at(-1)!
   return name.replace(/(?<=[a-z0-9])[A-Z]/g, (letter) => ` ${letter}`).toLowerCase()

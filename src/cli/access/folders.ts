@@ -1,13 +1,15 @@
-/** The folders of users, tokens and devices, as commands take and show them. */
+/** Parses and formats the folders that users, tokens and devices have access to. */
 
 import { DpsError, type Folders } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import { shown } from '../output/format.js'
 
-/** The feature level that added read-only folders and the S3 keys of users. */
+/** The feature level that introduced read-only folders and per-user S3 keys. */
 const FOLDER_RIGHTS_LEVEL = 2
 
-/** Removes trailing slashes: `/photos/` means `/photos`. */
+/**
+ * Removes trailing slashes from a path, so that `/photos/` becomes `/photos`. The root stays `/`.
+ */
 export function plain(path: string): string {
   return path.length > 1 ? path.replace(/\/+$/, '') || '/' : path
 }
@@ -24,9 +26,10 @@ export function foldersText({ paths, readOnlyPaths = [] }: Folders): string {
 }
 
 /**
- * Checks that the node supports an option that restricts rights. An older node would ignore it, and grant too much.
+ * Checks that the node supports an option that restricts access. An older node would ignore the
+ * option and grant too much access.
  *
- * @throws FAILED_PRECONDITION
+ * @throws FAILED_PRECONDITION if the node is too old
  */
 export async function checkNodeSupports(
   option: string,

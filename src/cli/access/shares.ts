@@ -1,4 +1,4 @@
-/** The commands of `share`. */
+/** The `share` commands, which create, list, change and revoke share links. */
 
 import { DAY_MS, DpsError, LINK_DAYS } from '../../base/index.js'
 import type { CreateTokenRequest, Init, Token } from '../../contract/index.js'
@@ -18,6 +18,10 @@ interface ShareOptions extends LimitOptions {
   newPassword?: boolean
 }
 
+/**
+ * Runs `share`: creates and prints a link that lets guests read a file or folder, or upload to a
+ * folder (`--upload`).
+ */
 export const share: CliCommand = async (context, [path], options) => {
   const {
     ttl: ttlMs = LINK_DAYS * DAY_MS,
@@ -67,9 +71,10 @@ export const share: CliCommand = async (context, [path], options) => {
 export const HOW_TO_LET_OTHERS_IN = 'open the drive to your network with: dps-node web --lan'
 
 /**
- * Where other programs on this computer reach the drive.
+ * Returns the URL at which other programs on this computer can reach the drive.
  *
- * @throws FAILED_PRECONDITION on a device whose node listens only on loopback. The device's own link has no address
+ * @throws FAILED_PRECONDITION on a device whose node listens only on loopback, because the device's
+ *   own connection to the cluster has no URL that other programs could use
  */
 export async function reachableUrl(context: CommandContext): Promise<string> {
   const { client, url: connected } = await context.running()
@@ -81,6 +86,9 @@ export async function reachableUrl(context: CommandContext): Promise<string> {
   })
 }
 
+/**
+ * Runs `share ls`: lists the share links with their paths, creators, expiry times and upload usage.
+ */
 export const shareList: CliCommand = async (context) => {
   const { client } = await context.running()
   const { tokens } = await client.access.listTokens({}, { signal: context.signal })
@@ -90,6 +98,7 @@ export const shareList: CliCommand = async (context) => {
   else context.note('nothing is shared; create a link with: dps-node share /photos')
 }
 
+/** Runs `share set`: changes the size limit or file limit of an upload link. */
 export const shareSet: CliCommand = async (context, [id], options) => {
   const limits = limitsOf(options)
   if (Object.keys(limits).length === 0)
@@ -110,12 +119,15 @@ function limitsOf({ maxSize, maxFiles }: LimitOptions) {
   }
 }
 
-/** For example `added 2.0 MiB of 953.7 MiB, 3 of 1000 files`. */
+/**
+ * Formats the usage of an upload link, for example `added 2.0 MiB of 953.7 MiB, 3 of 1000 files`.
+ */
 function useOf({ usedBytes, limitBytes, usedFiles, limitFiles }: Token): string {
   const bytes = humanBytes(usedBytes) + (limitBytes === 0 ? '' : ` of ${humanBytes(limitBytes)}`)
   return `added ${bytes}, ${limitFiles === 0 ? count(usedFiles, 'file') : `${usedFiles} of ${count(limitFiles, 'file')}`}`
 }
 
+/** Runs `share rm`: revokes a share link by its id. */
 export const shareRemove: CliCommand = async (context, [id]) => {
   const { client } = await context.running()
   await client.access.removeToken({ id: String(id) }, { signal: context.signal })

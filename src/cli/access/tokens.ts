@@ -1,4 +1,4 @@
-/** The commands of `token`. */
+/** The `token` commands, which create, list and revoke API tokens. */
 
 import type { Token } from '../../contract/index.js'
 import type { CliCommand } from '../api/context.js'
@@ -6,6 +6,7 @@ import { localTime, shown } from '../output/format.js'
 import { foldersText, plain } from './folders.js'
 import { noteCreated } from './users.js'
 
+/** Runs `token ls`: lists the API tokens. Share links are tokens too, but are left out. */
 export const tokenList: CliCommand = async (context) => {
   const { client } = await context.running()
   const answer = await client.access.listTokens({}, { signal: context.signal })
@@ -15,6 +16,9 @@ export const tokenList: CliCommand = async (context) => {
   else context.note('there are no tokens; create one with: dps-node token create')
 }
 
+/**
+ * Runs `token create`: creates an API token and prints its secret, which can't be retrieved later.
+ */
 export const tokenCreate: CliCommand = async (context, [label = ''], options) => {
   const { path: paths = [], readOnly = false, ttl: ttlMs = 0 } = options as CreateOptions
   const { client } = await context.running()
@@ -40,6 +44,7 @@ interface CreateOptions {
   ttl?: number
 }
 
+/** Runs `token rm`: revokes an API token by its id. */
 export const tokenRemove: CliCommand = async (context, [id]) => {
   const { client } = await context.running()
   await client.access.removeToken({ id: String(id) }, { signal: context.signal })

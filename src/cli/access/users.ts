@@ -1,4 +1,4 @@
-/** The commands of `user`. */
+/** The `user` commands, which manage user accounts with their folders, passwords and quotas. */
 
 import { type Folders, ownFolderOf, writablePaths } from '../../base/index.js'
 import type { Quota, Role, User } from '../../contract/index.js'
@@ -12,7 +12,7 @@ import { checkNodeSupports, foldersText, plain } from './folders.js'
 interface UserOptions {
   role?: Role
   path?: string[]
-  /** `false` for `--no-read-path`. */
+  /** The read-only folders, or `false` if `--no-read-path` was given. */
   readPath?: string[] | false
   quota?: number
   newPassword?: boolean
@@ -20,6 +20,10 @@ interface UserOptions {
   endTokens?: boolean
 }
 
+/**
+ * Runs `user ls`: lists the users with their roles, folders and quotas, and warns about folders
+ * that no longer exist.
+ */
 export const userList: CliCommand = async (context) => {
   const { client } = await context.running()
   const { signal } = context
@@ -46,11 +50,15 @@ export const userList: CliCommand = async (context) => {
   }
 }
 
+/**
+ * Runs `user add`: creates a user. The password is generated unless `--password-stdin` is given.
+ */
 export const userAdd: CliCommand = async (context, [name], options) => {
   const { passwordStdin = false } = options as UserOptions
   await change(context, String(name), { ...options, isNew: true, newPassword: !passwordStdin })
 }
 
+/** Runs `user set`: changes a user's role, folders, quota or password, or revokes their tokens. */
 export const userSet: CliCommand = async (context, [name], options) => {
   const { newPassword, passwordStdin } = options as UserOptions
   if (Object.keys(options).length === 0) {
@@ -75,7 +83,8 @@ async function change(
   const { users } = await client.access.listUsers({}, { signal })
   const before = users.find((each) => each.name === name)
   const folders = wantedFolders(name, options, isNew ? undefined : before)
-  // Checked first, so that nothing is changed if the quota isn't possible. The node reports a wrong name.
+  // Validate the quota first, so that nothing is changed if it can't be set. An unknown or
+  // duplicate name is left for the node to report.
   if (quota !== undefined && isNew === (before === undefined))
     checkHasQuotaFolder(name, folders ?? before!)
   const answer = await client.access.setUser(
@@ -125,10 +134,11 @@ async function change(
 }
 
 /**
- * Returns the folders that the options give a user, or undefined if they stay as they are. `--path` and `--read-path`
- * each replace their own list, and keep the other one. A new user gets a folder of their own by default.
+ * Returns the user's folders after applying the options, or undefined if they are unchanged.
+ * `--path` and `--read-path` each replace their own list and keep the other one. By default, a new
+ * user gets a personal folder.
  *
- * @param before undefined for a new user
+ * @param before the user's current folders, or undefined for a new user
  */
 function wantedFolders(
   name: string,
@@ -152,12 +162,15 @@ function wantedFolders(
   throw usageError(`${name} would have no folder left`, 'add one with: --path FOLDER')
 
   function defaultFolders(): Folders {
-    // A reader could never put anything into a folder of their own.
+    // A personal folder is useless to a reader, who could never write to it.
     return { paths: role === 'reader' && givenReadOnly ? [] : [ownFolderOf(name)] }
   }
 }
 
-/** Somebody who knew the old password may have created a token. */
+/**
+ * Offers to revoke a user's tokens after a password change, because someone who knew the old
+ * password may have created one.
+ */
 async function offerToEndTokens(
   context: CommandContext,
   name: string,
@@ -179,7 +192,10 @@ function tokensText(count: number): string {
   return count === 1 ? '1 token or link' : `${count} tokens and links`
 }
 
-/** The quota of a user is that of their only writable folder. Undefined if there is no such folder. */
+/**
+ * Returns the folder that a user's quota applies to, which is their only writable folder. Returns
+ * undefined if they have none, several, or the whole drive.
+ */
 function folderOf(folders: Folders): string | undefined {
   const [first, ...others] = writablePaths(folders)
   return others.length === 0 && first !== '/' ? first : undefined
@@ -193,6 +209,7 @@ function checkHasQuotaFolder(name: string, folders: Folders): void {
   )
 }
 
+/** Prints a note for each folder that a request created as a side effect. */
 export function noteCreated(context: CommandContext, answer: { createdFolders: string[] }): void {
   for (const path of answer.createdFolders) context.note(`created the folder ${shown(path)}`)
 }
@@ -206,6 +223,7 @@ async function passwordFrom(context: CommandContext): Promise<string> {
   )
 }
 
+/** Runs `user rm`: deletes a user account. */
 export const userRemove: CliCommand = async (context, [name]) => {
   const { client } = await context.running()
   await client.access.removeUser({ name: String(name) }, { signal: context.signal })

@@ -1,7 +1,13 @@
-/** In a file of its own, because only commands that are given a CID load it. */
+/**
+ * Normalizes CIDs. This is a separate file so that only commands that take a CID pay for loading
+ * the parser.
+ */
 import { formatCid, parseCid } from '../../content/index.js'
 
-/** Returns the CID as this program prints it. Other forms of the same CID are accepted, too. */
+/**
+ * Parses a CID in any supported notation and returns it in the canonical form that this program
+ * prints.
+ */
 export function canonical(text: string): string {
   return formatCid(parseCid(text))
 }

@@ -1,4 +1,24 @@
-/** Gives a command its settings, its output, its abort signal, and the API of a node. */
+/**
+ * The context that a CLI command runs in: its settings, its output streams, its abort signal and
+ * its connection to a node.
+ *
+ * Commands don't need to know where their node is. The context connects on first use and then
+ * reuses the connection. It picks a remote node if `--node` or `DPS_NODE` is set, the cluster if
+ * this computer is a device, and otherwise the node that is running on the data directory. If no
+ * node is running, `running()` fails, whereas `node()` starts an offline node inside this process.
+ * That node is called through the same API client, so a command needs only one code path. The node
+ * and device modules are imported on demand, so commands that don't need them don't pay for loading
+ * them.
+ *
+ * Results go to stdout, and notes and warnings go to stderr. With `--json`, notes are JSON too, so
+ * that programs can parse both streams. The printing methods clear the progress bar first. Commands
+ * quoted in notes and hints are completed with the program name and the flag that selects this
+ * node, so that the user can paste them.
+ *
+ * Everything that a command opens is registered with the context. `close()` releases it in reverse
+ * order, whether the command succeeded or failed, and continues past errors so that an in-process
+ * node is always stopped.
+ */
 import { statSync } from 'node:fs'
 import {
   type CommandForm,
@@ -31,7 +51,7 @@ import { awaitNode, processUsing } from './node-process.js'
 
 export type Operand = string | string[] | undefined
 export type Options = Readonly<Record<string, unknown>>
-/** Runs a command. Resolves to its exit code, or to nothing for 0. */
+/** The handler of a CLI command. It resolves to the exit code, or to nothing for exit code 0. */
 export type CliCommand = (
   context: CommandContext,
   args: readonly Operand[],
@@ -47,11 +67,20 @@ export interface CommandContextInit {
   sources: ReadonlyMap<string, Source>
   signal: AbortSignal
   hints: HintContext
-  /** `--verbose`. @default false */
+  /**
+   * Whether `--verbose` was given.
+   * @default false
+   */
   verbose?: boolean
-  /** Whether the command may show the node's own replica while there is no quorum. @default false */
+  /**
+   * Whether the command accepts stale reads from the node's local replica while the cluster has no
+   * quorum.
+   * @default false
+   */
   acceptsStale?: boolean
-  /** A node on another machine. Undefined: the one on the data directory. */
+  /**
+   * The remote node to connect to. If undefined, the command uses the node on the data directory.
+   */
   remote?: RemoteNode | undefined
   colors: { out: boolean; err: boolean }
 }
@@ -59,38 +88,48 @@ export interface CommandContextInit {
 export interface RemoteNode {
   url: string
   token: string
-  /** See {@link trustedBy}. */
+  /** Identifies the certificate authority to trust for TLS. See {@link trustedBy}. */
   ca: string | undefined
-  /** See {@link trustedWithKey}. */
+  /**
+   * A pre-shared key that authenticates the TLS connection instead of a certificate authority. See
+   * {@link trustedWithKey}.
+   */
   sharedKey: string | undefined
 }
 
-/** A connection to a node. If `offline` is true, the node runs in this process, only for this command. */
+/**
+ * A connection to a node. If `offline` is true, the node was started inside this process just for
+ * this command.
+ */
 export interface Connection {
   client: ApiClient
   offline: boolean
-  /** The address of the API, without a path. */
+  /** The base URL of the API, without a path. */
   url: string
 }
 
+/**
+ * Provides a running command with its settings, output and node connection, and closes what the
+ * command has opened.
+ */
 export class CommandContext {
   readonly io: Io
   readonly out: Output
   readonly err: Output
   readonly settings: Settings
   readonly sources: ReadonlyMap<string, Source>
-  /** Aborted by Ctrl-C, and when nobody reads stdout any more. */
+  /** Aborted when the user presses Ctrl-C or the reader of stdout closes the pipe. */
   readonly signal: AbortSignal
   readonly colors: { out: boolean; err: boolean }
   readonly progress: ProgressBar
-  /** Whether the user has asked for details, such as CIDs and the roles in Raft. */
+  /** Whether the user asked for details such as CIDs and Raft roles (`--verbose`). */
   readonly verbose: boolean
   readonly #hints: HintContext
   readonly remote: RemoteNode | undefined
   readonly #acceptsStale: boolean
   #saidStale = false
   #connection: Connection | undefined
-  /** Of the node on this machine that `#connection` leads to. */
+  /** The API token that `#connection` uses. A local node gets a new token when it restarts. */
   #token: string | undefined
   readonly #closers: (() => Promise<void>)[] = []
 
@@ -112,38 +151,51 @@ export class CommandContext {
     })
   }
 
-  /** Whether the node may run on another machine, and the command has only the rights of a token. */
+  /**
+   * Whether the command goes through `--node` or a device connection, and therefore has only the
+   * permissions of its token.
+   */
   get isRemote(): boolean {
     return this.remote !== undefined || this.isDevice
   }
 
-  /** Whether the command uses the cluster as a device. */
+  /** Whether the command connects to the cluster as a device. */
   get isDevice(): boolean {
     return this.remote === undefined && isDevice(this.settings.dataDir)
   }
 
-  /** How the user has to type a command for the same node. */
+  /**
+   * The program name and flags that the user must type to run another command against the same
+   * node.
+   */
   get commandForm(): CommandForm {
     const { program, nodeFlag } = this.#hints
     return { program, nodeFlag, ...(isSingleExecutable() && { executable: ownExecutable() }) }
   }
 
+  /** Whether the command prints JSON instead of human-readable text. */
   get json(): boolean {
     return this.settings.output.json
   }
 
-  /** Progress events per second that the node should send. 0 if no progress is shown. */
+  /**
+   * The number of progress events per second to request from the node, or 0 if no progress bar is
+   * shown.
+   */
   get progressHz(): number {
     return this.progress.enabled ? 10 : 0
   }
 
-  /** Prints a line of a result for people. */
+  /** Prints one line of human-readable output to stdout. */
   line(text: string): void {
     this.progress.clear()
     this.out.line(text)
   }
 
-  /** Prints a table for people. The column `elastic` is shortened if the table is wider than the terminal. */
+  /**
+   * Prints a human-readable table to stdout. If it is wider than the terminal, the column at index
+   * `elastic` is truncated.
+   */
   table(rows: readonly (readonly string[])[], elastic: number): void {
     const { isTTY, columns: width } = this.out
     const lines = isTTY ? fittedColumns(rows, { width, elastic }) : columns(rows)
@@ -151,30 +203,39 @@ export class CommandContext {
   }
 
   /**
-   * Returns a function that formats peer ids for tables. On a terminal it shortens them to prefixes, which
-   * all commands accept.
+   * Returns a function that formats peer ids for tables. On a terminal it shortens them to
+   * prefixes, which all commands accept.
    */
   peerLabels(peerIds: readonly string[]): (peerId: string) => string {
     return this.out.isTTY ? peerPrefixes(peerIds) : (peerId) => peerId
   }
 
-  /** Prints a result for programs, as one line of JSON. */
+  /** Prints a machine-readable result to stdout as one line of JSON. */
   value(value: unknown): void {
     this.progress.clear()
     this.out.line(JSON.stringify(value))
   }
 
-  /** Completes a hint from the node, so that its commands can be pasted. Empty if the hint doesn't apply. */
+  /**
+   * Completes the commands in a hint from the node so that they can be pasted. Returns an empty
+   * string if the hint doesn't apply to this command.
+   */
   hint(text: string): string {
     return shown(completeHint(text, this.#hints) ?? '')
   }
 
-  /** Prints information that is not part of the result to stderr. Commands in it are completed as in hints. */
+  /**
+   * Prints a note that is not part of the result to stderr. Commands in the text are completed as
+   * they are in hints.
+   */
   note(text: string): void {
     this.noteAsIs(completeCommands(text, this.#hints))
   }
 
-  /** As {@link note}, for a text without commands. The names of files in it may look like commands. */
+  /**
+   * Prints a note to stderr without completing commands in it, unlike {@link note}. Use it for text
+   * with file names, which could be mistaken for commands.
+   */
   noteAsIs(text: string): void {
     this.progress.clear()
     if (!this.json) {
@@ -186,20 +247,28 @@ export class CommandContext {
     this.err.line(JSON.stringify({ [kind]: what }))
   }
 
-  /** Prints a summary in place of the progress bar. Prints nothing if there was none. */
+  /**
+   * Replaces the progress bar with a summary line. Prints nothing if the progress bar is disabled.
+   */
   sumUp(text: string): void {
     if (this.progress.enabled) this.note(text)
   }
 
+  /** Wraps text in the ANSI codes for dim text, if colors are enabled on stdout. */
   dim(text: string): string {
     return this.colors.out ? `\x1b[2m${text}\x1b[0m` : text
   }
 
+  /** Wraps text in the ANSI codes for bold text, if colors are enabled on stdout. */
   bold(text: string): string {
     return this.colors.out ? `\x1b[1m${text}\x1b[0m` : text
   }
 
-  /** For commands that use the data directory and its node. @throws a usage error if another node was named, or on a device */
+  /**
+   * Checks that the command targets the node on the local data directory.
+   *
+   * @throws a usage error if a remote node was specified, or if this computer is a device
+   */
   requireOwnNode(command: string, advice = 'run it there, without --node and DPS_NODE'): void {
     this.refuseDevice(command)
     if (this.remote === undefined) return
@@ -207,7 +276,11 @@ export class CommandContext {
     throw usageError(what, advice)
   }
 
-  /** @throws a usage error on a device */
+  /**
+   * Checks that this computer is not a device, for commands that require a node.
+   *
+   * @throws a usage error if this computer is a device
+   */
   refuseDevice(command: string): void {
     if (!this.isDevice) return
     throw usageError(
@@ -216,7 +289,10 @@ export class CommandContext {
     )
   }
 
-  /** Opens the link of this device to its cluster, until the command ends. */
+  /**
+   * Opens this device's connection to its cluster. The connection is closed when the command
+   * finishes.
+   */
   async deviceLink(): Promise<DeviceLink> {
     const { DeviceLink } = await import('../../device/index.js')
     const { bootstrap: addrs, mdns } = this.settings.network
@@ -225,7 +301,10 @@ export class CommandContext {
     return link
   }
 
-  /** Finds the node or device that runs on this data directory. Waits for a node that is starting. */
+  /**
+   * Finds the node or device process that is running on this data directory. If a node is still
+   * starting, waits for it.
+   */
   async findNode(): Promise<RunningNode | undefined> {
     const { dataDir } = this.settings
     const found = await awaitNode(dataDir, {
@@ -242,7 +321,11 @@ export class CommandContext {
     return found
   }
 
-  /** Connects to the running node. Rejects with UNAVAILABLE if none runs on this data directory. */
+  /**
+   * Connects to the running node.
+   *
+   * @throws UNAVAILABLE if no node is running on this data directory
+   */
   async running(): Promise<Connection> {
     if (this.#connection !== undefined) return this.#connection
     if (this.remote !== undefined) return await this.#connectTo(this.remote)
@@ -253,10 +336,12 @@ export class CommandContext {
   }
 
   /**
-   * Connects to the running node. If there is none, starts a node inside this process that works only on the
-   * data directory. With `repair`, volumes of chunks that are too damaged to be opened are rebuilt first. With
-   * `reportsDamage`, the command reports damaged chunks itself, so the log doesn't. With `acceptsLoss`, folders are
-   * opened even if a disk of their pool is missing.
+   * Connects to the running node. If there is none, starts an offline node inside this process that
+   * uses only the data directory. The options apply to that in-process node:
+   *
+   * - `repair` first rebuilds chunk volumes that are too corrupt to open.
+   * - `reportsDamage` keeps corrupt chunks out of the log, because the command reports them itself.
+   * - `acceptsLoss` opens folders even if a disk of their pool is missing.
    */
   async node({
     repair = false,
@@ -269,11 +354,12 @@ export class CommandContext {
     const { dataDir } = this.settings
     const found = await this.findNode()
     if (found !== undefined) return await this.#connect(found, false)
-    // The version file may be among the lost files. Opening the directory then says how to recreate it.
+    // The version file may be among the lost files. In that case, the error from opening the
+    // directory explains how to recreate it.
     if (!acceptsLoss && !hasDataDir(dataDir)) throw noDataDirError(dataDir)
     const { createNode } = await import('../../node/index.js')
     const settings: Settings = { ...this.settings, offline: true, reportsDamage }
-    // The command prints its own messages. Of the node inside this process, only warnings are interesting.
+    // The command prints its own messages, so the in-process node logs only warnings and errors.
     if (!['flag', 'env'].includes(this.sources.get('log.level') ?? '')) {
       settings.log = { ...settings.log, level: 'warn' }
     }
@@ -284,7 +370,7 @@ export class CommandContext {
       return node
     }
     const node = await start().catch(async (error) => {
-      // Another command has just opened the data directory.
+      // Another command won the race to lock the data directory.
       if (toDpsError(error).exitCode === 11 && (await processUsing(dataDir)) !== undefined)
         return undefined
       throw error
@@ -293,7 +379,10 @@ export class CommandContext {
     return await this.#connect(node.api, true)
   }
 
-  /** Returns the client to use after a cut. A node on this machine that has restarted may have another address and token. */
+  /**
+   * Returns the client to use after a lost connection. A local node that has restarted may have a
+   * new address and token.
+   */
   async reconnect(): Promise<ApiClient> {
     const isFixed = this.isRemote || this.#connection!.offline
     const found = isFixed ? undefined : await findRunningNode(this.settings.dataDir)
@@ -320,7 +409,10 @@ export class CommandContext {
     return this.#use(new ApiClient({ url, token, tls, onStale: this.#onStale(offline) }), offline)
   }
 
-  /** Each command has its own connection, so it works the same with and without a running device. */
+  /**
+   * Connects to the cluster as a device. Each command opens its own connection, so it works whether
+   * or not the device process is running.
+   */
   async #connectAsDevice(): Promise<Connection> {
     const link = await this.deviceLink()
     return this.#use(link.client({ onStale: this.#onStale(false) }), false)
@@ -345,12 +437,15 @@ export class CommandContext {
     else this.note(`warning: ${warning}`)
   }
 
-  /** Translates errors of the node inside this process, which the user doesn't know about. */
+  /**
+   * Converts an error into one that makes sense to the user, who is unaware of the in-process node
+   * and of calls that the node cancels.
+   */
   explain(thrown: unknown): DpsError {
     const error = toDpsError(thrown)
     const inside = this.#connection?.offline && error.reason === 'NODE_NOT_RUNNING'
     if (inside) return noNodeError(this.settings.dataDir)
-    // The user didn't cancel the call. The node did, because it is being stopped.
+    // The user didn't cancel the call, so the node did because it is shutting down.
     if (error.code === 'CANCELLED' && !this.signal.aborted) {
       return new DpsError('UNAVAILABLE', 'the node is stopping', {
         reason: 'NODE_STOPPING',
@@ -361,12 +456,15 @@ export class CommandContext {
     return error
   }
 
-  /** Adds something that the command has opened. */
+  /** Registers a cleanup function to run when the command finishes. */
   closeAtEnd(close: () => Promise<void>): void {
     this.#closers.push(close)
   }
 
-  /** Closes everything that was opened, in reverse order. Rejects with the first error, after all is closed. */
+  /**
+   * Closes everything that was opened, in reverse order. If any step fails, the rest still run and
+   * the first error is rethrown.
+   */
   async close(): Promise<void> {
     this.progress.clear()
     let failure: unknown
@@ -381,6 +479,9 @@ export class CommandContext {
   }
 }
 
+/**
+ * Creates the error for a command that requires a running node when none is running on `dataDir`.
+ */
 export function noNodeError(dataDir: string): DpsError {
   if (isTaken(dataDir)) return noDataDirError(dataDir)
   return new DpsError('UNAVAILABLE', `no node is running on ${tilde(dataDir)}`, {
@@ -389,6 +490,7 @@ export function noNodeError(dataDir: string): DpsError {
   })
 }
 
+/** Creates the error (exit code 10) for a data directory that doesn't exist or is a file. */
 export function noDataDirError(dataDir: string): DpsError {
   if (isTaken(dataDir)) {
     return new DpsError(
@@ -406,15 +508,18 @@ export function noDataDirError(dataDir: string): DpsError {
   })
 }
 
-/** Whether the path of the data directory is a file. */
+/** Checks whether the data directory's path is occupied by a file. */
 function isTaken(dataDir: string): boolean {
   return statSync(dataDir, { throwIfNoEntry: false })?.isDirectory() === false
 }
 
-/** Returns the option that a command in a hint needs to use the same data directory. */
+/**
+ * Returns the `--data-dir` option, with a leading space, that a command in a hint needs in order to
+ * use `dataDir`. Returns an empty string for the default directory.
+ */
 export function dataDirFlag(dataDir: string): string {
   const shortened = tilde(dataDir)
   if (shortened === '~/.dps') return ''
-  // A shell doesn't replace a quoted "~".
+  // Shells don't expand a quoted "~".
   return ` --data-dir ${shellWord(shortened) === shortened ? shortened : shellWord(dataDir)}`
 }

@@ -1,4 +1,7 @@
-/** The sources from which commands get the bytes of files. Those of a node go on after a cut, at the byte where it was. */
+/**
+ * The sources that commands download file data from. Downloads from a node resume at the same byte
+ * after a lost connection.
+ */
 import type { ApiClient, Download } from '../../client/index.js'
 import { DIGEST_BYTES, digestOf, parseCid } from '../../content/index.js'
 import type { CommandContext } from './context.js'
@@ -7,30 +10,42 @@ import { entryAt, type ReadMoment } from './paths.js'
 import { type ResumedRange, resuming } from './resuming.js'
 
 export interface ChunkDigest {
-  /** The SHA-256. */
+  /** The SHA-256 digest of the chunk. */
   digest: Uint8Array
   sizeBytes: number
 }
 
 export interface WriteToOptions {
-  /** The first byte that is needed. */
+  /** The byte offset at which the download starts. */
   offset: number
-  /** The path that the file has now, and the one that it will get. */
+  /** The file's current path, and the path that it will be renamed to. */
   paths: readonly string[]
-  /** Writes to the file. The bytes are valid until it resolves, and the next call waits for that. */
+  /**
+   * Writes bytes to the file at `offset`. The buffer stays valid until the promise resolves, and
+   * calls never overlap.
+   */
   write(bytes: Uint8Array, offset: number): Promise<void>
 }
 
-/** A node, a temporary peer, or programs of IPFS. */
+/** A source of file data: a node, a temporary peer, or IPFS peers. */
 export interface Downloader {
   download(cid: string, options?: ResumedRange): Promise<Pick<Download, 'body'>>
-  /** Replaces `download` for a source that reuses its buffers, and serves other peers from the file that is being written. */
+  /**
+   * Downloads directly into a file. Used instead of `download` by a source that reuses its buffers
+   * and serves other peers from the partially written file.
+   */
   writeTo?(cid: string, options: WriteToOptions): Promise<void>
-  /** The chunks of a file in their order. Without them, the bytes of an earlier command can't be verified, and aren't used. */
+  /**
+   * Lists a file's chunks in order. Without this list, data left by an interrupted download can't
+   * be verified and is not reused.
+   */
   chunks?(cid: string): AsyncIterable<ChunkDigest>
   readSmallFiles?(cids: string[]): Promise<Uint8Array[]>
 }
 
+/**
+ * Returns a downloader that requests files from a node by CID, and resumes after a lost connection.
+ */
 export function byCid({ settings, signal }: CommandContext, node: LastingNode): Downloader {
   const { timeoutMs } = settings.get
   return {
@@ -52,7 +67,10 @@ export function byCid({ settings, signal }: CommandContext, node: LastingNode): 
   }
 }
 
-/** For callers who may not ask for a CID. The download fails if the file has been replaced since it was listed. */
+/**
+ * Returns a downloader that requests a file by path, for callers who aren't allowed to read by CID.
+ * The download fails if the file has been replaced since it was listed.
+ */
 export function byPath(
   { signal }: CommandContext,
   node: LastingNode,
@@ -65,7 +83,7 @@ export function byPath(
       ),
     chunks: (cid) =>
       skippingKnown(node, async function* (client) {
-        // Only the chunks of the current version can be listed by a path, and only with a quorum.
+        // Listing chunks by path works only for the current version, and requires a quorum.
         if (state.stale) return
         const { id, version, ...entry } = await entryAt(client, path, { signal })
         if (entry.cid !== cid) return
@@ -81,7 +99,10 @@ export function byPath(
   }
 }
 
-/** For a list that is the same each time. */
+/**
+ * Streams a list, and skips the items already yielded when it restarts after a lost connection. The
+ * list must be identical on every attempt.
+ */
 function skippingKnown<T>(
   node: LastingNode,
   list: (client: ApiClient) => AsyncIterable<T>,

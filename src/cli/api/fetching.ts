@@ -5,22 +5,28 @@ import { hasDataDir } from '../../client/index.js'
 import type { CommandContext } from './context.js'
 import type { Target } from './target.js'
 
-/** The flags that only a temporary peer can follow. */
+/** The settings whose flags only a temporary peer can honor. */
 const NETWORK_KEYS = ['network.bootstrap', 'network.listen', 'network.mdns']
 
 const OUTAGE_TIMEOUT_MS = 5 * MINUTE_MS
 
-/** How long a fetch that has begun waits for its peers to come back. 0 if the user has chosen `get.timeout`, which then applies. */
+/**
+ * Returns how long a fetch in progress waits for its peers to reconnect. Returns 0 if the user has
+ * set `get.timeout`, which applies instead.
+ */
 export function outageTimeoutMs({ sources }: CommandContext): number {
   return (sources.get('get.timeout') ?? 'default') === 'default' ? OUTAGE_TIMEOUT_MS : 0
 }
 
-/** Whether the user has given a flag that configures the network of a temporary peer. */
+/** Checks whether the user passed a flag that configures the network of a temporary peer. */
 export function hasNetworkFlags({ sources }: CommandContext): boolean {
   return NETWORK_KEYS.some((key) => sources.get(key) === 'flag')
 }
 
-/** Whether the user has neither a node nor a drive. A data directory that can't be read doesn't count as missing. */
+/**
+ * Checks whether the user has neither a node nor a drive. An unreadable data directory doesn't
+ * count as missing.
+ */
 export function hasNoNode({ isRemote, settings: { dataDir } }: CommandContext): boolean {
   if (isRemote || hasDataDir(dataDir)) return false
   try {
@@ -32,9 +38,11 @@ export function hasNoNode({ isRemote, settings: { dataDir } }: CommandContext): 
 }
 
 /**
- * Whether a temporary peer must fetch the target. A bare CID goes to the user's node or drive if there is one, even if it is
- * not running, because a search would reveal a private CID to strangers. A ticket is no secret, and goes to a node only if
- * that runs on this machine and talks to strangers.
+ * Decides whether the target must be fetched by a temporary peer instead of a node.
+ *
+ * A bare CID goes to the user's node or drive if there is one, even if it isn't running, because a
+ * public search would reveal a private CID to untrusted peers. A ticket is not secret. It goes to a
+ * node only if the node is running on this machine and connects to peers outside its cluster.
  */
 export async function needsTemporaryPeer(
   context: CommandContext,
@@ -47,7 +55,10 @@ export async function needsTemporaryPeer(
   return (await context.findNode()) === undefined
 }
 
-/** Makes the node connect to the publisher of a ticket, while the command continues. Other peers may have the content too. */
+/**
+ * Asks the node to connect to a ticket's publisher in the background. A failure only prints a note,
+ * because other peers may have the file too.
+ */
 export async function introducePublisher(
   context: CommandContext,
   { publisher }: Pick<Target, 'publisher'>,

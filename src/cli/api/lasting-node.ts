@@ -1,4 +1,7 @@
-/** The node of a long command. Its calls outlast a cut line, a sleep and a restart of the node. */
+/**
+ * Retries the calls of a long-running command, so that it survives a network outage, system sleep
+ * or a node restart.
+ */
 import { MINUTE_MS, Retries, toDpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import type { LogPosition } from '../../contract/index.js'
@@ -6,13 +9,19 @@ import type { CommandContext } from './context.js'
 
 const RETRY_MINUTES = 10
 
-/** Create it after the node has answered once, so that a wrong address fails at once. Calls must be safe to repeat. */
+/**
+ * Wraps a node's API client and retries calls after a lost connection. Calls must be idempotent.
+ * Create it only after the node has responded once, so that a wrong address fails immediately.
+ */
 export class LastingNode {
   readonly #context: CommandContext
   readonly #retries: Retries
   #client: ApiClient
   #position: LogPosition | undefined
-  /** From the first cut on, the position of {@link notePosition}. A write that names it replaces nothing that is newer. */
+  /**
+   * The log position saved by {@link notePosition}, or undefined until the connection is first
+   * lost. A write that passes it never overwrites a change made after that position.
+   */
   since: LogPosition | undefined
 
   constructor(context: CommandContext, client: ApiClient) {
@@ -26,7 +35,12 @@ export class LastingNode {
     this.#retries = new Retries({ forMs: RETRY_MINUTES * MINUTE_MS, onOutage, signal })
   }
 
-  /** Call it before the first write. @param path one that the caller may read */
+  /**
+   * Saves the cluster's current log position for use by retried writes. Call this before the first
+   * write.
+   *
+   * @param path any folder that the caller is allowed to read
+   */
   async notePosition(path: string): Promise<void> {
     const { signal } = this.#context
     this.#position = (
@@ -34,6 +48,10 @@ export class LastingNode {
     ).position
   }
 
+  /**
+   * Runs `work` with the current client. If the connection is lost, reconnects and runs it again
+   * until the retry period expires.
+   */
   async call<T>(work: (client: ApiClient) => Promise<T>): Promise<T> {
     for (let isRepeated = false; ; isRepeated = true) {
       try {
@@ -46,7 +64,12 @@ export class LastingNode {
     }
   }
 
-  /** @param open is called again after each cut, and must go on after what it has yielded */
+  /**
+   * Yields the items of a stream, and reopens the stream if the connection is lost.
+   *
+   * @param open called again after each reconnect; it must resume after the last item that it
+   *   yielded
+   */
   async *stream<T>(open: (client: ApiClient) => AsyncIterable<T>): AsyncGenerator<T> {
     for (let isRepeated = false; ; isRepeated = true) {
       try {
@@ -62,14 +85,18 @@ export class LastingNode {
     }
   }
 
-  /** For a long {@link call} that has got further than before. Its next cut begins another outage. */
+  /**
+   * Reports that a long {@link call} has made progress, so that its next lost connection starts a
+   * new retry period.
+   */
   noteProgress(): void {
     this.#retries.noteProgress()
   }
 
   async #recover(error: unknown, isRepeated: boolean): Promise<void> {
     const { code } = toDpsError(error)
-    // A node that has just started lacks its quorum and its peers. The one on this machine also has a new token.
+    // A node that has just restarted has no quorum and no peers yet. A local node also has a new
+    // token.
     const isStarting =
       code === 'UNAVAILABLE' || (code === 'UNAUTHENTICATED' && !this.#context.isRemote)
     if (!isCut(error) && !(isRepeated && isStarting)) throw error
@@ -79,7 +106,7 @@ export class LastingNode {
   }
 }
 
-/** Whether a call has ended because the connection has, the node has stopped, or the user has pressed Ctrl-C. */
+/** Checks whether a call was interrupted by a lost connection, a node shutdown or Ctrl-C. */
 export function isCut(error: unknown): boolean {
   const { code, reason } = toDpsError(error)
   return code === 'CANCELLED' || reason === 'NODE_UNREACHABLE' || reason === 'NODE_STOPPING'

@@ -1,7 +1,7 @@
 import { commandIn, formOfNewMachine, howToGetProgram, needsClone } from '../../base/index.js'
 import type { CommandContext } from './context.js'
 
-/** Says what to run on an invited machine, and how the program gets there. */
+/** Prints the command to run on an invited machine, and how to install the program there. */
 export function noteNewMachine(context: CommandContext, action: string, words: string): void {
   const form = context.commandForm
   const where = needsClone(form) ? ' in a clone of dps-node,' : ''

@@ -1,8 +1,11 @@
-/** The names by which commands show members to people. */
+/** Looks up the display names of cluster members for command output. */
 import { shown } from '../output/format.js'
 import type { CommandContext } from './context.js'
 
-/** The names that only one member has, by peer id. Empty if the caller may not see the members. */
+/**
+ * Returns a map from peer id to member name, leaving out names that aren't unique. The map is empty
+ * if the caller isn't allowed to list the members.
+ */
 export async function nodeNames(context: CommandContext): Promise<Map<string, string>> {
   const { client } = await context.node()
   const status = await client.cluster.clusterStatus({}, { signal: context.signal }).catch(() => {})

@@ -1,4 +1,6 @@
-/** Checks a data directory for a command, and waits for the process that uses it. */
+/**
+ * Checks that a command may use a data directory, and waits for another process that has locked it.
+ */
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import {
@@ -18,22 +20,29 @@ import {
 import { tilde } from '../output/errors.js'
 
 export interface AwaitOptions extends AbortOptions {
-  /** Called once, when the wait has taken a second. */
+  /** Called once, after waiting for one second. */
   onWait(pid: number): void
-  /** @default 30_000 */
+  /**
+   * Maximum time to wait, in milliseconds.
+   * @default 30_000
+   */
   timeoutMs?: number
 }
 
 const POLL_MS = 25
 const NOTICED_MS = 1_000
-/** Commands that write into a node's data directory themselves, or stop the node in order to open it. */
+/**
+ * Matches the commands that write to a node's data directory directly, or that stop the node in
+ * order to open the directory.
+ */
 const CHANGES_DATA_DIR = /^(start|sync|config|reset|service install)/
 
 /**
- * As {@link findRunningNode}. But while another process uses the data directory (a node that starts or stops,
- * or another command), it waits until a node answers or the directory is free.
+ * Finds the running node with {@link findRunningNode}. While another process holds the data
+ * directory (a node that is starting or stopping, or another command), waits until a node responds
+ * or the directory is released.
  *
- * @throws FAILED_PRECONDITION, exit 11, if neither happens in time
+ * @throws FAILED_PRECONDITION (exit code 11) if neither happens before the timeout
  */
 export async function awaitNode(
   dataDir: string,
@@ -45,7 +54,8 @@ export async function awaitNode(
     if (found !== undefined) return found
     const pid = await processUsing(dataDir)
     if (pid === undefined) return undefined
-    // Read only now, because Node.js loads its clock at the first use.
+    // Read the clock only when there is something to wait for, because Node.js loads `performance`
+    // lazily.
     startedAt ??= performance.now()
     const waitedMs = performance.now() - startedAt
     if (waitedMs > timeoutMs) {
@@ -63,20 +73,25 @@ export async function awaitNode(
   }
 }
 
-/** Returns the id of another process that uses the data directory. */
+/**
+ * Returns the PID of another process that is using the data directory, or undefined if there is
+ * none.
+ */
 export async function processUsing(dataDir: string): Promise<number | undefined> {
-  // Without a lock file nobody uses it, and the store module need not be loaded.
+  // Without a lock file the directory is not in use, and we can avoid loading the store module.
   if (!existsSync(join(dataDir, 'lock'))) return undefined
   const { DataDir } = await import('../../store/index.js')
   return DataDir.processUsing(dataDir)
 }
 
 /**
- * Checks a data directory before a command uses it. A device gets the feature level of the newest program that has
- * used it, and a node that of its cluster. Commands that only call a node, such as an older mount, work at any level.
+ * Checks that this program can use a data directory, before a command runs. A device's directory is
+ * raised to the feature level of the newest program that has used it, whereas a node's directory
+ * has the level of its cluster. Commands that only call a node, such as an older mount, work at any
+ * level.
  *
- * @param command its words, like "sync add"
- * @throws FAILED_PRECONDITION for another format, or a higher level
+ * @param command the command name, such as "sync add"
+ * @throws FAILED_PRECONDITION if the directory has a different format or a higher feature level
  */
 export async function admitCommand(command: string, dataDir: string): Promise<void> {
   const level = checkDataFormat(dataDir)
@@ -84,11 +99,15 @@ export async function admitCommand(command: string, dataDir: string): Promise<vo
   if (ofDevice || CHANGES_DATA_DIR.test(command)) refuseNewerData(dataDir, level)
   if (!ofDevice || level >= FEATURE_LEVEL) return
   const { DataDir } = await import('../../store/index.js')
-  // On a full disk, the commands that free space must still run. The next command tries again.
+  // Ignore a failure, because commands that free space must still run on a full disk. The next
+  // command retries.
   await DataDir.raiseLevel(dataDir, FEATURE_LEVEL).catch(() => {})
 }
 
-/** Returns the name of the device. Undefined if the data directory is that of a node, or its file is damaged. */
+/**
+ * Returns the name of this device, or undefined if the data directory belongs to a node or the
+ * device file is corrupt.
+ */
 export function deviceNameOf(dataDir: string): string | undefined {
   try {
     return deviceFileOf(dataDir).readSync().value?.name

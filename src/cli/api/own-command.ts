@@ -1,7 +1,10 @@
 import { realpathSync } from 'node:fs'
 import { isSingleExecutable } from '../../base/index.js'
 
-/** The words before the arguments of this program, with absolute paths. */
+/**
+ * Returns the command line that launches this program, without arguments: the absolute path of the
+ * executable, followed by that of the script if there is one.
+ */
 export function ownCommand(): [string, ...string[]] {
   if (isSingleExecutable()) return [process.execPath]
   return [process.execPath, realpathSync(process.argv[1]!)]

@@ -1,4 +1,4 @@
-/** Requests and formats entries of the namespace. */
+/** Helpers for looking up and formatting namespace entries. */
 import { DpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import type { PathEntry } from '../../contract/index.js'
@@ -6,14 +6,17 @@ import { humanBytes, localMinute, localTime, shown } from '../output/format.js'
 import type { CommandContext, Options } from './context.js'
 import { unfinished } from './unfinished.js'
 
-/** Which state of the namespace a command reads. */
+/** Selects the version of the namespace that a command reads. */
 export interface ReadMoment {
   stale: boolean
-  /** The height of a block. 0: the current state. */
+  /** The height of the history block to read, or 0 for the current state. */
   at: number
 }
 
-/** Reads the options `--stale` and `--at`. Says which block it chose. */
+/**
+ * Resolves the `--stale` and `--at` options. For `--at`, prints a note about which history block
+ * was chosen.
+ */
 export async function readStateOf(
   context: CommandContext,
   client: ApiClient,
@@ -27,7 +30,10 @@ export async function readStateOf(
   return { stale: true, at: block.height }
 }
 
-/** The folders to which the caller is limited. Undefined if it may use everything, as it must to ask for a CID. */
+/**
+ * Returns the folders that the caller is restricted to, or undefined if the caller can access the
+ * whole drive, which is required for reading by CID.
+ */
 export async function ownFolders(
   { isRemote, signal }: CommandContext,
   client: ApiClient,
@@ -37,7 +43,11 @@ export async function ownFolders(
   return paths.includes('/') ? undefined : paths
 }
 
-/** @throws NOT_FOUND */
+/**
+ * Returns the entry at a path.
+ *
+ * @throws NOT_FOUND if the path doesn't exist
+ */
 export async function entryAt(
   client: ApiClient,
   path: string,
@@ -48,7 +58,12 @@ export async function entryAt(
   return entry
 }
 
-/** Without this check, a fetch by CID would look for peers until its timeout. @throws NOT_FOUND */
+/**
+ * Checks that the data of a file read with `--at` is still stored. Otherwise, fetching it by CID
+ * would search for peers until the timeout.
+ *
+ * @throws NOT_FOUND if the data is no longer stored
+ */
 export async function checkKept(
   client: ApiClient,
   path: string,
@@ -59,6 +74,7 @@ export async function checkKept(
   if (notKept !== undefined) throw new DpsError('NOT_FOUND', notKept)
 }
 
+/** Creates the error for a command that was given a symlink but can't follow it. */
 export function isSymlink({ path, target }: Pick<PathEntry, 'path' | 'target'>): DpsError {
   const message = `${path} is a symlink to '${target}'`
   return new DpsError('FAILED_PRECONDITION', message, {
@@ -66,11 +82,12 @@ export function isSymlink({ path, target }: Pick<PathEntry, 'path' | 'target'>):
   })
 }
 
-/** In UTC, for `--json`. */
+/** Formats nanoseconds since the Unix epoch as an ISO 8601 time in UTC, for `--json`. */
 export function isoTime(ns: bigint): string {
   return new Date(Number(ns / 1_000_000n)).toISOString()
 }
 
+/** Converts a namespace entry to the object that commands print with `--json`. */
 export function entryJson(entry: PathEntry): Record<string, unknown> {
   const { name, path, kind, cid, sizeBytes, mode, uid, gid, mtimeNs, version } = entry
   return {
@@ -92,14 +109,17 @@ export function entryJson(entry: PathEntry): Record<string, unknown> {
   }
 }
 
-/** For example `0644`, as chmod accepts it. */
+/** Formats permission bits in octal, as chmod accepts them, for example `0644`. */
 export function modeText(mode: number): string {
   return mode.toString(8).padStart(4, '0')
 }
 
 const TYPES: Readonly<Record<string, string>> = { directory: 'd', symlink: 'l' }
 
-/** The columns of `ls -l`: type, permissions, size, time. The entry of a folder must contain its size. */
+/**
+ * Formats the leading columns of `ls -l`: type, permissions, size and time. A folder's entry must
+ * have been requested with its size.
+ */
 export function longPrefix(entry: PathEntry, hasSize = entry.kind !== 'symlink'): string {
   const { kind, mode, sizeBytes, sizeIsPartial, mtimeNs } = entry
   const bits = 'rwxrwxrwx'
@@ -109,13 +129,17 @@ export function longPrefix(entry: PathEntry, hasSize = entry.kind !== 'symlink')
   return `${TYPES[kind] ?? '-'}${permissions}  ${size.padStart(9)}  ${time}`
 }
 
+/**
+ * Formats an entry's name for a listing, with a trailing `/` for a folder and `-> target` for a
+ * symlink.
+ */
 export function label({ name, path, kind, target }: PathEntry): string {
   const mark = kind === 'directory' ? '/' : ''
   const arrow = kind === 'symlink' ? ` -> ${shown(target)}` : ''
   return `${shown(name === '' ? path : name)}${mark}${arrow}`
 }
 
-/** Whether this entry of the top folder is a bucket that an S3 client has made. */
+/** Checks whether an entry of the root folder is a bucket created by an S3 client. */
 export function isBucket({ name, path }: Pick<PathEntry, 'name' | 'path'>): boolean {
   return name === path && name.startsWith('s3://')
 }

@@ -1,4 +1,4 @@
-/** A download that goes on after a cut, at the byte where it was. */
+/** Downloads that resume at the same byte after a lost connection. */
 import type { ApiClient, Download, DownloadOptions } from '../../client/index.js'
 import type { LastingNode } from './lasting-node.js'
 
@@ -7,10 +7,10 @@ export type ResumedRange = Omit<DownloadOptions, 'path' | 'length'>
 export type Opener = (client: ApiClient, range: ResumedRange) => Promise<Download>
 
 /**
- * The bytes of a range, over any number of connections.
+ * Streams a byte range of a file, requesting the remainder again whenever the connection is lost.
  *
- * @param open must always send the same content
- * @param first the answer to the first request, if the caller has sent it
+ * @param open sends a request; every call must return data from the same file version
+ * @param first the response to the first request, if the caller has already sent it
  */
 export function resuming(
   node: LastingNode,

@@ -1,4 +1,7 @@
-/** Parses the arguments `CID` and `CID|PATH`. A CID may have any notation or be in a ticket, and names may follow it. */
+/**
+ * Parses `CID` and `CID|PATH` arguments. A CID can be in any notation or inside a ticket, and can
+ * be followed by a path.
+ */
 import { shellWord } from '../../base/index.js'
 import { isClusterPath } from '../../client/index.js'
 import { usageError } from '../output/errors.js'
@@ -6,32 +9,43 @@ import { shown } from '../output/format.js'
 import { TICKET_PREFIX, type TicketPublisher } from './ticket.js'
 
 export interface Target {
-  /** Canonical. */
+  /** The CID in canonical form. */
   cid: string
-  /** The names below the CID. Empty for the CID itself. */
+  /** The path components below the CID. Empty if the target is the CID itself. */
   names: string[]
-  /** Both together, as the API accepts them: `<cid>/a/b`. */
+  /** The CID and path joined in the form that the API accepts: `<cid>/a/b`. */
   ref: string
-  /** Only for a ticket: the peer that has published the CID. */
+  /** The peer that published the CID. Set only if the target was a ticket. */
   publisher?: TicketPublisher
-  /** Only for a ticket: the name of the file or folder. It can be any text, including a path. */
+  /**
+   * The file or folder name stored in the ticket, if the target was one. It is untrusted and can be
+   * any text, including a path.
+   */
   ticketName?: string
 }
 
-/** A shorter text can't be a CID. It is probably the name of a file. */
+/** Minimum length of a CID. A shorter argument is probably a file name. */
 const CID_CHARACTERS_MIN = 40
 
-/** A ticket as it is copied from a message: with its label or command, quotation marks, or the punctuation after it. */
+/**
+ * Matches a ticket pasted from a message, which may come with a label, a command, quotation marks
+ * or trailing punctuation.
+ */
 const PASTED_TICKET = new RegExp(
   `^(?:[^/]*[\\s\\p{P}<\`])?(${TICKET_PREFIX}[\\sA-Za-z0-9]+)[^/A-Za-z0-9]*$`,
   'u',
 )
 
-/** @throws INVALID_ARGUMENT if `given` is no CID; callers check for paths of the namespace first */
+/**
+ * Parses a CID or ticket with an optional path after it. Callers must handle namespace paths before
+ * calling this.
+ *
+ * @throws INVALID_ARGUMENT if `given` is not a CID or a ticket
+ */
 export async function parseTarget(given: string): Promise<Target> {
   const text = (PASTED_TICKET.exec(given)?.[1] ?? given.trimStart()).replace(/^ipfs:\/\//, '/ipfs/')
   const [root = '', ...names] = text.replace(/^\/ipfs\//, '').split('/')
-  // "cid/" and "cid//a" are how shells complete and people type.
+  // Accept "cid/" and "cid//a", which come from shell completion and typing.
   const path = names.filter((name) => name !== '')
   if (path.some((name) => name === '.' || name === '..')) {
     throw usageError(`${shown(given)}: "." and ".." are not allowed after a CID`)
@@ -50,7 +64,10 @@ export async function parseTarget(given: string): Promise<Target> {
   return { cid, names: path, ref: [cid, ...path].join('/') }
 }
 
-/** For commands that accept only a CID. */
+/**
+ * Returns the canonical form of a CID or of the CID in a ticket, for commands that don't accept
+ * paths. Throws a usage error for a path.
+ */
 export async function canonicalCid(text: string): Promise<string> {
   if (isClusterPath(text)) {
     throw usageError(
@@ -64,7 +81,7 @@ export async function canonicalCid(text: string): Promise<string> {
   return canonical(text)
 }
 
-/** For commands that accept only a path of the cluster. */
+/** Returns `given` if it is a path on the drive, and throws a usage error otherwise. */
 export function clusterPath(given: string): string {
   if (isClusterPath(given)) return given
   throw usageError(`${shown(given)} is not a path of the cluster`, withSlash(given))

@@ -1,7 +1,7 @@
 /**
- * Reads and writes tickets. See `protos/dps/ticket/v1/ticket.proto`.
+ * Encodes and decodes tickets. See `protos/dps/ticket/v1/ticket.proto`.
  *
- * In a file of its own, because only commands that print or are given a ticket load it.
+ * This is a separate file so that only commands that print or accept a ticket pay for loading it.
  */
 import { isIP } from 'node:net'
 import { multiaddr } from '@multiformats/multiaddr'
@@ -17,14 +17,20 @@ import { TICKET_PREFIX, type Ticket } from './ticket.js'
 
 const CHECKSUM_BYTES = 4
 const ADDRS_MAX = 8
-/** More addresses would make the ticket longer than they are worth. */
+/**
+ * Maximum number of addresses written into a ticket. More would lengthen the ticket for little
+ * benefit.
+ */
 const PRINTED_ADDRS_MAX = 4
-/** Decoding base58 takes quadratic time. */
+/** Maximum length of a ticket, because decoding base58 takes quadratic time. */
 const CHARACTERS_MAX = 4096
-/** The addresses that a ticket may make this machine dial. */
+/** Matches the kinds of addresses that this machine is willing to dial from a ticket. */
 const DIRECT_ADDR = /^\/(ip[46]|dns[46]?)\/[^/]+\/(tcp\/\d+|udp\/\d+\/quic-v1)$/
 
-/** Returns the text of a ticket, with only the most useful of the publisher's addresses. They may end with its peer id. */
+/**
+ * Encodes a ticket as text, keeping only the most useful of the publisher's addresses. The given
+ * addresses may end with the publisher's peer id.
+ */
 export function formatTicket({ cid, name, publisher }: Ticket): string {
   const message = TicketMessage.encode({
     cid: wireBytes(parseCid(cid).bytes),
@@ -35,9 +41,13 @@ export function formatTicket({ cid, name, publisher }: Ticket): string {
   return TICKET_PREFIX + base58btc.baseEncode(Buffer.concat([message, checksumOf(message)]))
 }
 
-/** Parses an untrusted ticket. Addresses of unknown kinds are left out. @throws INVALID_ARGUMENT */
+/**
+ * Parses an untrusted ticket, dropping addresses of unsupported kinds.
+ *
+ * @throws INVALID_ARGUMENT if the ticket is truncated or malformed
+ */
 export function parseTicket(text: string): Ticket {
-  // Mail programs and terminals break long lines.
+  // Email clients and terminals wrap long lines.
   const encoded = text.slice(TICKET_PREFIX.length).replace(/\s/g, '')
   const ticket = encoded.length > CHARACTERS_MAX ? undefined : attempt(() => decode(encoded))
   if (ticket !== undefined) return ticket
@@ -63,8 +73,8 @@ function decode(encoded: string): Ticket | undefined {
 }
 
 /**
- * Returns the addresses that another machine can most likely reach, without the peer id. Loopback addresses are used only if
- * there are no others.
+ * Returns the addresses that another machine can most likely reach, without the peer id. Loopback
+ * addresses are used only if there are no others.
  */
 export function usefulAddrs(addrs: readonly string[]): string[] {
   const direct = addrs
@@ -75,7 +85,11 @@ export function usefulAddrs(addrs: readonly string[]): string[] {
   return ranked.slice(0, PRINTED_ADDRS_MAX)
 }
 
-/** Docker numbers its bridges from 172.17 on, and a machine may have dozens. Not every peer can dial QUIC. */
+/**
+ * Ranks an address for inclusion in a ticket, lowest first. Docker bridges (172.17 and up) rank
+ * late because a machine may have dozens of them, and QUIC ranks last because not every peer can
+ * dial it.
+ */
 function rank(addr: string): number {
   if (!addr.includes('/tcp/')) return 3
   if (/^172\.(1[7-9]|2\d|3[01])\.\d+\.1$/.test(hostOf(addr))) return 2

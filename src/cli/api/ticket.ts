@@ -1,18 +1,24 @@
-/** A ticket is one string with everything that `get` needs. `ticket-codec.ts` reads and writes it. */
+/**
+ * Types for tickets. A ticket is a single string with everything that `get` needs to fetch a file.
+ * See `ticket-codec.ts` for the encoding.
+ */
 
-/** The beginning of every ticket. No CID begins like this. */
+/** The prefix of every ticket. No CID starts with it. */
 export const TICKET_PREFIX = 'dps1'
 
 export interface TicketPublisher {
   peerId: string
-  /** Multiaddrs. */
+  /** The multiaddrs at which the publisher can be dialed. */
   addrs: string[]
 }
 
 export interface Ticket {
-  /** Canonical. */
+  /** The CID in canonical form. */
   cid: string
-  /** The name of the file or folder, which may be empty. In a parsed ticket it can be any text, including a path. */
+  /**
+   * The name of the file or folder, which may be empty. In a parsed ticket it is untrusted and can
+   * be any text, including a path.
+   */
   name: string
   publisher: TicketPublisher
 }

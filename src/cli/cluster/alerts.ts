@@ -1,4 +1,7 @@
-/** The commands of `alerts`. Addresses with secrets are never arguments, which other users can see. */
+/**
+ * The `alerts` commands. URLs that contain secrets are read from a prompt or stdin, because other
+ * users can see command-line arguments.
+ */
 import { DpsError, toDpsError } from '../../base/index.js'
 import type { AlertChannel, Init, SetAlertChannelRequest } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
@@ -13,7 +16,10 @@ async function channelsOf(context: CommandContext): Promise<AlertChannel[]> {
   return (await client.monitor.listAlertChannels({}, { signal: context.signal })).channels
 }
 
-/** Exits with 3 if a message could not be sent. */
+/**
+ * Runs `alerts ls`: lists the alert channels. Exits with code 3 if a channel has failed to deliver
+ * a message.
+ */
 export const alertsList: CliCommand = async (context) => {
   const channels = await channelsOf(context)
   const rowOf = ({ kind, target, isShared, problem }: AlertChannel) => [
@@ -30,12 +36,20 @@ export const alertsList: CliCommand = async (context) => {
   return channels.some(({ problem }) => problem !== '') ? EXIT_PARTLY : 0
 }
 
+/**
+ * Runs `alerts mail`: prompts for the SMTP server's URL and sets the cluster's email channel after
+ * sending a test message.
+ */
 export const alertsMail: CliCommand = async (context, [address], { sender = '' }) => {
   await context.running()
   const mailServer = await secret(context, 'the mail server', 'smtps://NAME:PASSWORD@HOST')
   await set(context, 'mail', { mail: String(address), mailSender: String(sender), mailServer })
 }
 
+/**
+ * Runs `alerts webhook`: prompts for the webhook's URL and sets the cluster's webhook channel after
+ * sending a test message.
+ */
 export const alertsWebhook: CliCommand = async (context) => {
   await context.running()
   await set(context, 'webhook', { webhook: await secret(context, 'the webhook', 'https://…') })
@@ -56,7 +70,10 @@ async function set(context: CommandContext, kind: string, request: Init<SetAlert
   else context.line('the test message was accepted; all nodes now send their alerts there')
 }
 
-/** Exits with 3 if a message was not accepted. */
+/**
+ * Runs `alerts test`: sends a test message to every channel. Exits with code 3 if any message was
+ * not accepted.
+ */
 export const alertsTest: CliCommand = async (context) => {
   const { client } = await context.running()
   const channels = await channelsOf(context)
@@ -76,6 +93,7 @@ export const alertsTest: CliCommand = async (context) => {
   return exitCode
 }
 
+/** Runs `alerts rm`: removes the cluster's email or webhook channel. */
 export const alertsRemove: CliCommand = async (context, [given]) => {
   const { client } = await context.running()
   const kind = given as AlertChannel['kind']

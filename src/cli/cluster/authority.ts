@@ -1,10 +1,14 @@
-/** The commands of `cluster authority`. */
+/** The `cluster authority` commands, which show and replace the cluster's certificate authority. */
 import { DpsError } from '../../base/index.js'
 import type { Authorities } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { shown } from '../output/format.js'
 import { isAsked, isConfirmed } from '../questions.js'
 
+/**
+ * Runs `cluster authority show`: prints the names and fingerprints of the current and former
+ * certificate authorities.
+ */
 export const authorityShow: CliCommand = async (context) => {
   const { client } = await context.running()
   const answer = await client.cluster.showAuthority({}, { signal: context.signal })
@@ -16,6 +20,10 @@ export const authorityShow: CliCommand = async (context) => {
   }
 }
 
+/**
+ * Runs `cluster authority replace`: creates a new certificate authority. On a terminal, it asks for
+ * confirmation unless `--force` is given.
+ */
 export const authorityReplace: CliCommand = async (context, _, options) => {
   const { client } = await context.running()
   const question = 'each device must then trust the new authority\ngo on?'
@@ -28,7 +36,7 @@ export const authorityReplace: CliCommand = async (context, _, options) => {
   )
 }
 
-/** The newest first. */
+/** Prints the current and former certificate authorities, newest first. */
 export function printAuthorities(context: CommandContext, { current, former }: Authorities): void {
   for (const authority of [...(current ? [current] : []), ...former.toReversed()]) {
     const { name, fingerprint } = authority

@@ -1,17 +1,21 @@
-/** Says in a sentence what works while a machine of the cluster is off. */
+/** Explains in one sentence what keeps working while a machine in the cluster is offline. */
 
 export interface Machine {
   name: string
-  /** `full-time`, `part-time` or `witness`. */
+  /** The kind of node: `full-time`, `part-time` or `witness`. */
   kind: string
-  /** False if a person has demoted it. */
+  /** Whether the machine is eligible to vote. False if the user has demoted it. */
   mayVote: boolean
 }
 
 const list = (machines: readonly Machine[], type: 'conjunction' | 'disjunction') =>
   new Intl.ListFormat('en-GB', { type }).format(machines.map(({ name }) => name))
 
-/** Describes the voters that the leader will choose (`plan.ts` of the metadata), which may take it some seconds. */
+/**
+ * Returns a sentence that describes which operations work while one of the machines is offline. It
+ * assumes the voters that the leader will choose (see `plan.ts` in the metadata module), which can
+ * take a few seconds.
+ */
 export function availabilityOf(machines: readonly Machine[]): string {
   const voting = machines.filter(({ kind, mayVote }) => mayVote || kind === 'witness')
   const steady = voting.filter(({ kind }) => kind !== 'part-time')

@@ -1,9 +1,12 @@
-/** The commands `rebalance`: how evenly files are spread over the nodes. */
+/**
+ * The `rebalance` commands, which show and improve how evenly files are spread across the nodes.
+ */
 
 import type { BalanceStatus } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { humanBytes, humanTime, shown } from '../output/format.js'
 
+/** Runs `rebalance status`: shows how much data still has to move, and how full each node is. */
 export const balanceStatus: CliCommand = async (context) => {
   const { client } = await context.running()
   const { signal } = context
@@ -32,6 +35,7 @@ export const balanceStatus: CliCommand = async (context) => {
   context.table(rows, 1)
 }
 
+/** Runs `rebalance run`: rebalances the cluster now, and shows progress until it is done. */
 export const balanceRun: CliCommand = async (context) => {
   const { client } = await context.running()
   context.progress.start('moving files')

@@ -1,4 +1,21 @@
-/** The `cluster` commands. They call the API and print its answers. */
+/**
+ * The `cluster` commands, which show and change the cluster's membership: status, invitations,
+ * joining, leaving, Raft roles and recovery.
+ *
+ * The node performs every change. These handlers only translate options into API calls and print
+ * the responses, as text or as JSON. Membership changes use a ten-minute timeout instead of the
+ * API's default, because they can be delayed by a leader election or a snapshot transfer.
+ *
+ * Without `--force`, changes that can lose data take two steps. If this node has the only copies of
+ * some files, `leave` gets a report of them instead of leaving, and repeats the call only after the
+ * user confirms. `recover` prints its warnings and changes nothing. `remove` shares its
+ * confirmation with `node remove`, in `remove-member.ts`.
+ *
+ * `join` also explains the result, because users can't tell from the number of machines which
+ * failures the drive survives. It says what works while each machine is offline, and suggests
+ * making a node part-time or full-time where that would help. It asks no questions if the token was
+ * read from stdin, because stdin is closed by then.
+ */
 
 import { DpsError, shellWord } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
@@ -22,7 +39,10 @@ import { nodeKindOf } from './durability.js'
 import { howToMoveFiles, vaultsField, warnOfFolderVaults } from './folder-vaults.js'
 import { printCredentials, removalChoices, removeMember } from './remove-member.js'
 
-/** Without a running node, it shows what is on the disk of this node. */
+/**
+ * Runs `cluster status`: shows the leader, the members and any warnings. If no node is running, it
+ * shows the state stored on this node's disk.
+ */
 export const clusterStatus: CliCommand = async (context) => {
   const { client } = await context.node()
   const answer = await client.cluster.clusterStatus({}, { signal: context.signal })
@@ -92,6 +112,10 @@ function lagOf(appliedIndex: number | undefined, commitIndex: number): string {
   return lag === 0 ? 'up to date' : `${grouped(lag)} behind`
 }
 
+/**
+ * Runs `cluster invite`: creates an invitation, and prints its token with instructions for the new
+ * machine.
+ */
 export const clusterInvite: CliCommand = async (context, _, options) => {
   const { client } = await context.running()
   const ttlMs = (options.ttl as number | undefined) ?? 0
@@ -112,6 +136,10 @@ export const clusterInvite: CliCommand = async (context, _, options) => {
   noteNewMachine(context, 'start a node and give it this token', 'cluster join TOKEN')
 }
 
+/**
+ * Runs `cluster invitation ls`: lists the open invitations with their remaining uses and expiry
+ * times.
+ */
 export const invitationList: CliCommand = async (context) => {
   const { client } = await context.running()
   const { invitations } = await client.cluster.listInvitations({}, { signal: context.signal })
@@ -132,6 +160,7 @@ export const invitationList: CliCommand = async (context) => {
   else context.note('there are no open invitations; create one with: dps-node cluster invite')
 }
 
+/** Runs `cluster invitation rm`: revokes an invitation by its id. */
 export const invitationRemove: CliCommand = async (context, [id]) => {
   const { client } = await context.running()
   await client.cluster.removeInvitation({ id: String(id) }, { signal: context.signal })
@@ -139,6 +168,10 @@ export const invitationRemove: CliCommand = async (context, [id]) => {
   else context.line(`removed the invitation ${shown(String(id))}`)
 }
 
+/**
+ * Runs `cluster join`: joins this node to a cluster with an invitation token (`-` reads it from
+ * stdin), then explains what works while a machine is offline.
+ */
 export const clusterJoin: CliCommand = async (context, [argument], options) => {
   context.refuseDevice('cluster join')
   const { client } = await context.running()
@@ -147,7 +180,7 @@ export const clusterJoin: CliCommand = async (context, [argument], options) => {
   if (token === '') throw usageError('no token came from stdin')
   const { kind: given, capacityBytes = 0 } = nodeKindOf(options)
   const isLaptop = given === undefined && !context.isRemote && (await context.io.hasBattery())
-  // Reading the token has closed stdin.
+  // If the token was read from stdin, stdin is now closed and we can't prompt.
   const isPartTime =
     isLaptop && argument !== '-' ? await isAccepted(context, PART_TIME_PROPOSAL) : undefined
   const kind = given ?? (isPartTime ? 'part-time' : '')
@@ -161,7 +194,7 @@ export const clusterJoin: CliCommand = async (context, [argument], options) => {
   } else context.line(`joined ${clusterId}`)
   const isSpare = await noteAvailability(context, client, {
     isDefault: prefersSpare,
-    // Somebody who has just chosen a part-time node has answered the question.
+    // Don't ask whether the node is always on if the user has just made it part-time.
     mayAsk: argument !== '-' && kind !== 'part-time',
     proposesPartTime: isLaptop && isPartTime === undefined,
   })
@@ -179,7 +212,8 @@ export const clusterJoin: CliCommand = async (context, [argument], options) => {
   }
   if (imported > 0)
     context.note(`${count(imported, 'file')} ${imported === 1 ? 'is' : 'are'} at ${importUnder}`)
-  // A node that had no files has nothing there that its user would miss.
+  // Mention the saved paths only if the node had files, because otherwise the user has nothing to
+  // look for.
   if (importUnder !== '' || context.verbose) noteKept(context, keptAside)
   if (!caughtUp) {
     context.note(`this node is still catching up; see: dps-node cluster status`)
@@ -190,10 +224,11 @@ const PART_TIME_PROPOSAL =
   'This machine has a battery. As a part-time node it may be off at any time, and its copies of files are extra ones.\nJoin as a part-time node?'
 
 /**
- * Says what works while a machine is off, and offers the alternatives. Says nothing if the members are not known yet.
+ * Explains what works while a machine is offline, and suggests alternative setups. Prints nothing
+ * if the members aren't known yet.
  *
- * @param options.isDefault true if the user has not chosen the kind of this node
- * @returns whether this node is a spare
+ * @param options.isDefault true if the user didn't choose the kind of this node
+ * @returns whether this node is a spare (a part-time node)
  */
 async function noteAvailability(
   context: CommandContext,
@@ -266,6 +301,10 @@ async function noteAvailability(
   return isSpare
 }
 
+/**
+ * Runs `cluster leave`: takes this node out of its cluster, leaving it as a single-node cluster.
+ * Asks for confirmation if it has the only copies of some files.
+ */
 export const clusterLeave: CliCommand = async (context, _, options) => {
   const { client } = await context.running()
   const leave = (force: boolean) => client.cluster.leave({ force }, longCall(context))
@@ -300,8 +339,11 @@ export const clusterLeave: CliCommand = async (context, _, options) => {
   noteKept(context, keptAside)
 }
 
+/** Runs `cluster promote`: makes a member a Raft voter. */
 export const clusterPromote = change('promoted', (context, peer) => call(context, 'promote', peer))
+/** Runs `cluster demote`: makes a member a non-voting Raft learner. */
 export const clusterDemote = change('demoted', (context, peer) => call(context, 'demote', peer))
+/** Runs `cluster transfer`: transfers Raft leadership to another member. */
 export const clusterTransfer = change('transferred', (context, peer) =>
   call(context, 'transfer', peer),
 )
@@ -326,10 +368,14 @@ function change(
   }
 }
 
+/** Runs `cluster remove`: removes a member without draining its files first. */
 export const clusterRemove: CliCommand = (context, [peer], options) =>
   removeMember(context, String(peer), removalChoices(options))
 
-/** Also works on a single node that is stopped, so that no client can come first. */
+/**
+ * Runs `cluster restored`: marks the drive as restored from a backup. It also works on a stopped
+ * single node, so that no client can connect before the mark is set.
+ */
 export const clusterRestored: CliCommand = async (context) => {
   const { client } = await context.node()
   await client.cluster.markRestored({}, longCall(context))
@@ -340,6 +386,10 @@ export const clusterRestored: CliCommand = async (context) => {
   )
 }
 
+/**
+ * Runs `cluster recover`: forms a new single-node cluster from this node's state after the quorum
+ * was lost. Without `--force`, it only prints warnings and fails.
+ */
 export const clusterRecover: CliCommand = async (context, _, options) => {
   const { client } = await context.running()
   const force = options.force === true
@@ -363,8 +413,11 @@ export const clusterRecover: CliCommand = async (context, _, options) => {
   context.note(`invite the others again with: dps-node cluster invite`)
 }
 
-/** Longer than the API's usual minute, because elections and snapshots can delay the call. */
 const MIB = 1024 * 1024
+/**
+ * Timeout for membership changes. It is longer than the API's default of one minute because
+ * elections and snapshots can delay the call.
+ */
 const CHANGE_TIMEOUT_MS = 10 * 60_000
 
 function longCall({ signal }: CommandContext) {
@@ -375,7 +428,7 @@ function noteKept(context: CommandContext, path: string): void {
   if (path !== '') context.note(`the paths of the former cluster are kept in ${tilde(path)}`)
 }
 
-/** Warns if the node that left had the only copies of files. */
+/** Prints a warning if the node that left had the only copies of some files. */
 function warnOfCopies(context: CommandContext, onlyCopies: number): void {
   if (onlyCopies === 0) return
   const files = count(onlyCopies, 'file')

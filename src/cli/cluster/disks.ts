@@ -1,4 +1,4 @@
-/** The commands `disk`: they list, add, protect and retire the disks of this node. */
+/** The `disk` commands, which list, add, protect and retire this node's disks. */
 import { basename, relative, resolve } from 'node:path'
 import type { NodeDisk } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
@@ -10,10 +10,13 @@ import { confirmLoss } from '../questions.js'
 import { leftOn, vaultsField, warnOfFolderVaults } from './folder-vaults.js'
 
 const MIB = 1024 * 1024
-/** As many characters of an id as tables show. */
+/** Number of characters of a disk id that tables show. */
 const ID_CHARS = 8
 const HOURS_OF_YEAR = 8766
 
+/**
+ * Runs `disk ls`: lists this node's disks with their state, usage, temperature and power-on time.
+ */
 export const diskList: CliCommand = async (context) => {
   const { client } = await context.node()
   const { disks } = await client.disks.listDisks({}, { signal: context.signal })
@@ -43,6 +46,10 @@ function isOpen(state: NodeDisk['state']): boolean {
   return state !== 'missing' && state !== 'failing'
 }
 
+/**
+ * Runs `disk add`: adds a folder as a disk of this node, and reports how much capacity the cluster
+ * gains.
+ */
 export const diskAdd: CliCommand = async (context, [folder], { capacity }) => {
   const { client } = await context.node()
   const request = {
@@ -67,6 +74,10 @@ export const diskAdd: CliCommand = async (context, [folder], { capacity }) => {
   }
 }
 
+/**
+ * Runs `disk protect`: sets up redundancy across the given disks of this machine, and prints the
+ * resulting layout.
+ */
 export const diskProtect: CliCommand = async (context, given) => {
   const { client } = await context.running()
   const paths = given.flat().map((folder) => resolve(context.io.cwd, String(folder)))
@@ -79,11 +90,18 @@ export const diskProtect: CliCommand = async (context, given) => {
   )
 }
 
-/** A protected disk is added when its process has started and joined, which can take longer than the API's usual minute. */
+/**
+ * Returns call options with a five-minute timeout. Adding a protected disk waits for its process to
+ * start and join, which can exceed the API's default of one minute.
+ */
 function longCall({ signal }: CommandContext) {
   return { signal, timeoutMs: 5 * 60_000 }
 }
 
+/**
+ * Runs `disk retire`: moves all data off a disk and removes it. For a missing or failing disk, it
+ * first asks the user to accept the loss of files that have no other copy.
+ */
 export const diskRetire: CliCommand = async (context, [given], options) => {
   const { client } = await context.node()
   const { signal } = context

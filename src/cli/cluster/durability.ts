@@ -1,4 +1,7 @@
-/** The commands `node` and `repair`: they list, drain and remove nodes, and show how many nodes may fail. */
+/**
+ * The `node` and `repair` commands, which list, configure, drain and remove nodes, and report how
+ * many node failures the cluster can tolerate.
+ */
 
 import { DpsError, toDpsError } from '../../base/index.js'
 import type { ClusterNode, DrainNodeResponse, NodeKind } from '../../contract/index.js'
@@ -9,6 +12,10 @@ import { grouped, humanBytes, humanTime, shown } from '../output/format.js'
 import { leftOn, vaultsField, warnOfFolderVaults } from './folder-vaults.js'
 import { planRemoval, removalChoices, removeMember } from './remove-member.js'
 
+/**
+ * Runs `repair status`: shows the cluster's redundancy, the number of under-replicated extents and
+ * the progress of repairs.
+ */
 export const repairStatus: CliCommand = async (context) => {
   const { client } = await context.running()
   const answer = await client.durability.repairStatus({}, { signal: context.signal })
@@ -43,6 +50,7 @@ export const repairStatus: CliCommand = async (context) => {
   row('Time left', `about ${humanTime(secondsLeft * 1000)}`)
 }
 
+/** Runs `node ls`: lists the cluster's nodes with their state, kind, usage and zone. */
 export const nodeList: CliCommand = async (context) => {
   const { client } = await context.running()
   const { nodes } = await client.durability.listNodes({}, { signal: context.signal })
@@ -87,6 +95,7 @@ function spaceOf({ freeBytes, capacityBytes, kind }: ClusterNode): string {
   return `${humanBytes(freeBytes)} free of ${humanBytes(capacityBytes)}`
 }
 
+/** Runs `node set`: changes a node's name, zone, kind or capacity. */
 export const nodeSet: CliCommand = async (context, [given], options) => {
   const node = String(given)
   const changes = {
@@ -107,7 +116,10 @@ export const nodeSet: CliCommand = async (context, [given], options) => {
   if (changes.kind === 'witness') context.note('files on it move to the other nodes')
 }
 
-/** Reads the options `--witness`, `--part-time`, `--full-time` and `--capacity`. */
+/**
+ * Converts the `--witness`, `--part-time`, `--full-time` and `--capacity` options to request
+ * fields. Throws a usage error if more than one kind is given.
+ */
 export function nodeKindOf(options: Options): { kind?: NodeKind; capacityBytes?: number } {
   const kinds = (['witness', 'partTime', 'fullTime'] as const).filter((each) => options[each])
   if (kinds.length > 1)
@@ -122,10 +134,12 @@ export function nodeKindOf(options: Options): { kind?: NodeKind; capacityBytes?:
 
 const KINDS = { witness: 'witness', partTime: 'part-time', fullTime: 'full-time' } as const
 
+/** Runs `node drain`: moves all files off a node, and waits until it is empty. */
 export const nodeDrain: CliCommand = async (context, [node]) => {
   await drain(context, String(node))
 }
 
+/** Runs `node undrain`: cancels a drain, so that the node receives files again. */
 export const nodeUndrain: CliCommand = async (context, [node]) => {
   const { client } = await context.running()
   const { signal } = context
@@ -134,12 +148,17 @@ export const nodeUndrain: CliCommand = async (context, [node]) => {
   else context.line(`${shown(String(node))} gets files again`)
 }
 
+/**
+ * Runs `node remove`: drains a node and then removes it from the cluster. With `--lost`, it skips
+ * the drain and locks the node out immediately.
+ */
 export const nodeRemove: CliCommand = async (context, [given], options) => {
   const { client } = await context.running()
   const { signal } = context
   const node = String(given)
   const choices = removalChoices(options)
-  // Every second counts, and a thief must not be asked for files. The cluster makes the missing copies afterwards.
+  // Skip the drain, because the lockout is urgent and a stolen node must not be asked for files.
+  // The cluster re-replicates the missing copies afterwards.
   if (choices.lost) return removeMember(context, node, choices)
   const { peerId: self, name } = await client.node.id({}, { signal })
   if (node === name || (node.length >= PREFIX_CHARS_MIN && self.startsWith(node))) {
@@ -151,24 +170,29 @@ export const nodeRemove: CliCommand = async (context, [given], options) => {
   const peer = await drain(context, node, ({ wasDraining }) => {
     hasBegunDrain = !wasDraining
   }).catch(async (error) => {
-    // Files that can't be moved are a reason to ask, if only this node has them.
+    // If the drain is stuck and this node has the only copies of some files, continue to the
+    // confirmation prompt.
     const isStuck = ['RESOURCE_EXHAUSTED', 'FAILED_PRECONDITION'].includes(toDpsError(error).code)
     if (!isStuck || (await planRemoval(context, node)).onlyCopies === 0) throw error
     context.note(toDpsError(error).message)
     return node
   })
   await removeMember(context, peer, choices, { namesVaults: false }).catch(async (error) => {
-    // The node stays. If it went on draining, files would have one copy less.
+    // The node remains a member, so cancel the drain. Otherwise files would end up with one copy
+    // fewer.
     if (hasBegunDrain && toDpsError(error).code === 'FAILED_PRECONDITION')
       await client.durability.undrainNode({ node: peer }, { signal })
     throw error
   })
 }
 
-/** A shorter text is always a node name, never the beginning of a peer id. */
+/** Minimum length of a peer id prefix. A shorter argument is always treated as a node name. */
 const PREFIX_CHARS_MIN = 6
 
-/** @returns the peer id of the node, once it holds no files of the cluster */
+/**
+ * Drains a node while showing progress, and returns its peer id once it holds no more of the
+ * cluster's files.
+ */
 async function drain(
   context: CommandContext,
   node: string,

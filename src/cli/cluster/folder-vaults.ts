@@ -1,19 +1,33 @@
-/** No command moves a vault, and people erase a machine or a disk that they have emptied. So these texts name its vaults. */
+/**
+ * Warnings about vaults that are folders on a node or disk being emptied. No command moves a vault,
+ * and users tend to erase a machine or disk once it is reported as empty, so these messages list
+ * the vaults that remain on it.
+ */
 import { shellWord } from '../../base/index.js'
 import type { CommandContext } from '../api/context.js'
 import { shown } from '../output/format.js'
 
-/** The line that says that a node or disk is emptied. */
+/**
+ * Returns the line to print after a node or disk has been emptied. It lists any vaults that are
+ * still there.
+ */
 export function leftOn(place: string, folderVaults: readonly string[]): string {
   if (folderVaults.length === 0) return `nothing is left on ${place}`
   return `${place} still has ${folderVaults.map((name) => `the vault '${shown(name)}'`).join(' and ')}`
 }
 
-/** The field for a JSON event. It is absent without such vaults. */
+/**
+ * Returns the `folderVaults` field for a JSON event, or an empty object if there are no such
+ * vaults.
+ */
 export function vaultsField(folderVaults: readonly string[]) {
   return folderVaults.length > 0 ? { folderVaults } : {}
 }
 
+/**
+ * Warns that the given vaults are folders on `place` and won't be moved, and explains how to
+ * relocate each one.
+ */
 export function warnOfFolderVaults(
   context: CommandContext,
   place: string,
@@ -29,7 +43,10 @@ export function warnOfFolderVaults(
   }
 }
 
-/** What to do about the only copies on a node that should go. */
+/**
+ * Returns a hint on how to save the files whose only copies are on a node that is about to be
+ * removed.
+ */
 export function howToMoveFiles(node: string, folderVaults: readonly string[]): string {
   const first =
     folderVaults.length > 0

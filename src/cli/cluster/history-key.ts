@@ -1,4 +1,4 @@
-/** The commands `history key create`, `show` and `add`. */
+/** The `history key` commands, which manage the keys that encrypt exported history. */
 import { DpsError } from '../../base/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { firstLine } from '../questions.js'
@@ -8,12 +8,17 @@ function printWords(context: CommandContext, { id, words }: { id: string; words:
   else context.line(words)
 }
 
+/** Runs `history key create`: creates a history encryption key and prints it as recovery words. */
 export const keyCreate: CliCommand = async (context) => {
   const { client } = await context.node()
   printWords(context, await client.history.createHistoryKey({}, { signal: context.signal }))
   context.note('write these words down: without them, nobody can read exported files')
 }
 
+/**
+ * Runs `history key show`: prints the recovery words of the history key. Fails with NOT_FOUND if
+ * the history isn't encrypted.
+ */
 export const keyShow: CliCommand = async (context) => {
   const { client } = await context.node()
   const key = await client.history.showHistoryKey({}, { signal: context.signal })
@@ -26,6 +31,9 @@ export const keyShow: CliCommand = async (context) => {
   })
 }
 
+/**
+ * Runs `history key add`: reads a key's recovery words from stdin, and adds the key to this node.
+ */
 export const keyAdd: CliCommand = async (context) => {
   const words = await firstLine(context)
   const { client } = await context.node()

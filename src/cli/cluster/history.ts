@@ -1,4 +1,4 @@
-/** The `history` commands. They call the API and print its answers. */
+/** The `history` commands that list, compare, seal, verify, restore and export history blocks. */
 
 import { writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
@@ -18,14 +18,18 @@ import { count, grouped, humanBytes, localTime, shown } from '../output/format.j
 import { contentsJson, contentsLine, SCAN_TIMEOUT_MS } from './retention.js'
 
 /**
- * A block needs the signatures of a majority. The first one takes longest, because the voters read the whole
- * state for it.
+ * Timeout for sealing a block, which needs signatures from a majority of the voters. The first
+ * block is the slowest because the voters must read the entire state for it.
  */
 const SEAL_TIMEOUT_MS = 5 * 60_000
-/** Restoring reads and writes every entry of a folder. */
+/** Timeout for a restore, which reads and writes every entry of a folder. */
 const RESTORE_TIMEOUT_MS = 3600_000
 const HASH_CHARS = 12
 
+/**
+ * Runs `history ls`: lists the history blocks. Totals are shown only to callers who can access the
+ * whole drive.
+ */
 export const historyList: CliCommand = async (context, _, { count: limit = 0 }) => {
   const { client } = await context.node()
   const { signal } = context
@@ -56,11 +60,15 @@ function blockRow({ height, time, files, folders, sizeBytes, hash }: Block): str
   ]
 }
 
-/** For callers with only some folders, who don't get the totals. */
+/** Formats a block without its totals, for callers who are restricted to some folders. */
 function shortRow({ height, time, hash }: Block): string[] {
   return [grouped(height), localTime(time), hash.slice(0, HASH_CHARS)]
 }
 
+/**
+ * Runs `history show`: prints a block's details and signers. With `--qr`, it also prints the
+ * block's height and hash as a QR code.
+ */
 export const historyShow: CliCommand = async (context, [name], { qr }) => {
   const { client } = await context.node()
   const { signal } = context
@@ -90,7 +98,10 @@ export const historyShow: CliCommand = async (context, [name], { qr }) => {
   context.line(qrCode(blockText(block)))
 }
 
-/** Compares two blocks. Without the second one, it compares with the newest block. */
+/**
+ * Runs `history diff`: lists the changes between two blocks. The second block defaults to the
+ * newest one.
+ */
 export const historyDiff: CliCommand = async (context, [from, to]) => {
   const { client } = await context.node()
   const { signal } = context
@@ -111,7 +122,10 @@ export const historyDiff: CliCommand = async (context, [from, to]) => {
   }
 }
 
-/** Exits with 3 if something could not be restored. */
+/**
+ * Runs `history restore`: restores a path to its state in a block. Exits with code 3 if any entry
+ * could not be restored.
+ */
 export const historyRestore: CliCommand = async (context, [name, given], options) => {
   const { to } = options
   const path = clusterPath(given === undefined ? '/' : String(given))
@@ -133,6 +147,7 @@ export const historyRestore: CliCommand = async (context, [name, given], options
   return failed === 0 ? 0 : EXIT_PARTLY
 }
 
+/** Runs `history seal`: seals the current metadata into a new block. */
 export const historySeal: CliCommand = async (context) => {
   const { client } = await context.node()
   const { block } = await client.history.seal(
@@ -148,7 +163,10 @@ function contentsOf({ files, folders, sizeBytes }: Block): string {
   return `${count(files, 'file')} in ${count(folders, 'folder')}, ${humanBytes(sizeBytes)} with versions and trash`
 }
 
-/** Exits with 3 if something is damaged or lost. An exported file needs neither a node nor a data directory. */
+/**
+ * Runs `history verify`: checks the node's history or an exported file, which needs neither a node
+ * nor a data directory. Exits with code 3 if anything is corrupt or lost.
+ */
 export const historyVerify: CliCommand = async (context, [file], { against }) => {
   const path = file === undefined ? undefined : resolve(context.io.cwd, String(file))
   let steps: AsyncGenerator<ChainFault | PurgedContent, ChainSummary> =
@@ -160,7 +178,7 @@ export const historyVerify: CliCommand = async (context, [file], { against }) =>
   for (;;) {
     const { done, value } = await steps.next()
     if (done) {
-      // Damaged states can't be searched.
+      // Skip the search for missing files if any state is corrupt, because it can't be read.
       const isSearched = file === undefined && value.damaged === 0
       const contents = isSearched ? await checkContents(context) : undefined
       return summarize(context, value, file === undefined ? 'this node' : 'the file', contents)
@@ -175,7 +193,10 @@ export const historyVerify: CliCommand = async (context, [file], { against }) =>
   }
 }
 
-/** Lists the files of sealed states that can't be restored. */
+/**
+ * Prints the files in sealed states that can no longer be restored, and returns the result of the
+ * check.
+ */
 async function checkContents(context: CommandContext): Promise<CheckSealedContentsResponse> {
   const { client } = await context.node()
   const call = { signal: context.signal, timeoutMs: SCAN_TIMEOUT_MS }
@@ -195,7 +216,7 @@ function purgedLine(context: CommandContext, { cid, timeMs, by }: PurgedContent)
   else context.line(`purged on ${localTime(time)}: ${cid}`)
 }
 
-/** The keys in the data directory, if there is one. */
+/** Returns the history keys stored in the data directory, which need not exist. */
 function keysOf({ settings }: CommandContext): HistoryKeys {
   return new HistoryKeys(join(settings.dataDir, 'history.keys'))
 }
@@ -217,7 +238,7 @@ function summarize(
   place: string,
   contents: CheckSealedContentsResponse | undefined,
 ): number {
-  // Files that somebody has deleted or purged on purpose are no failure.
+  // Files that were deliberately deleted or purged don't count as a failure.
   const exitCode = damaged + (contents?.lost ?? 0) === 0 ? 0 : EXIT_PARTLY
   if (context.json) {
     context.value({
@@ -241,6 +262,7 @@ function summarize(
   return exitCode
 }
 
+/** Runs `history export`: writes the history to a file, or to stdout if the file is `-`. */
 export const historyExport: CliCommand = async (context, [file], { force }) => {
   const { client } = await context.node()
   const { signal, io, out } = context
@@ -254,7 +276,7 @@ export const historyExport: CliCommand = async (context, [file], { force }) => {
   const path = resolve(io.cwd, String(file))
   await refuseOverwrite(path, force === true)
   await saveFile(path, { force: true }, (temporary) =>
-    // It names all files, also private ones.
+    // The export lists every file name, including private ones.
     writeFile(temporary, texts(), { flag: 'wx', mode: NEW_FILE_MODE }),
   )
   const name = displayPath(io.cwd, path)

@@ -1,4 +1,7 @@
-/** Compares the history with a block that was kept outside of the cluster: `history verify --against`. */
+/**
+ * Implements `history verify --against`, which compares the history with a block hash that the user
+ * has recorded outside the cluster.
+ */
 import { toDpsError } from '../../base/index.js'
 import {
   blockHash,
@@ -15,16 +18,20 @@ interface KnownBlock {
   hash: string
 }
 
-/** Short enough to be typed, and in capital letters, which make a smaller QR code. */
+/**
+ * Formats a block as `HEIGHT-HASH`. The text is short enough to type, and uses upper case because
+ * that yields a smaller QR code.
+ */
 export function blockText({ height, hash }: KnownBlock): string {
   return `${height}-${hash.toUpperCase()}`
 }
 
 /**
- * Also checks that the chain contains a known block.
+ * Yields the verification results in `steps`, then checks that the chain contains a known block and
+ * yields a fault if it doesn't.
  *
- * @param given a text of {@link blockText}
- * @param path the exported history, or undefined for the history of the node
+ * @param given the known block, as formatted by {@link blockText}
+ * @param path the exported history file, or undefined to check the node's history
  */
 export async function* checkAgainst<Step>(
   context: CommandContext,

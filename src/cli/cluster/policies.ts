@@ -1,4 +1,4 @@
-/** The commands of `policy`. */
+/** The `policy` commands, which manage storage policies and apply them to paths. */
 
 import type { ApiClient } from '../../client/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
@@ -8,6 +8,10 @@ import { count, humanBytes, humanTime, shown } from '../output/format.js'
 
 type Policy = Awaited<ReturnType<ApiClient['durability']['showPolicy']>>
 
+/**
+ * Runs `policy ls`: lists the storage policies with their fault tolerance, space overhead and
+ * remaining capacity.
+ */
 export const policyList: CliCommand = async (context) => {
   const { client } = await context.running()
   const { policies } = await client.durability.listPolicies({}, { signal: context.signal })
@@ -23,12 +27,17 @@ export const policyList: CliCommand = async (context) => {
   context.note('tiny files always get whole copies')
 }
 
+/** Runs `policy show`: prints one storage policy. */
 export const policyShow: CliCommand = async (context, [name]) => {
   const { client } = await context.running()
   const { signal } = context
   show(context, await client.durability.showPolicy({ name: String(name) }, { signal }))
 }
 
+/**
+ * Runs `policy set`: creates or updates a named storage policy that uses either replication or
+ * erasure coding.
+ */
 export const policySet: CliCommand = async (context, [name], options) => {
   const {
     replicas,
@@ -81,9 +90,13 @@ interface SetOptions {
   vault?: string
 }
 
-/** The node reads all entries below the path. */
+/** Timeout for `policy apply`, during which the node reads every entry under the path. */
 const APPLY_TIMEOUT_MS = 3_600_000
 
+/**
+ * Runs `policy apply`: assigns a policy to a path, and reports files that keep a stricter policy
+ * because their data is shared.
+ */
 export const policyApply: CliCommand = async (context, [path, name], options) => {
   const { client } = await context.running()
   const { signal } = context
@@ -105,6 +118,7 @@ export const policyApply: CliCommand = async (context, [path, name], options) =>
   context.note('hint: see until when earlier versions are kept: dps-node trash ls --all')
 }
 
+/** Runs `policy rm`: deletes a named storage policy. */
 export const policyRemove: CliCommand = async (context, [name]) => {
   const { client } = await context.running()
   await client.durability.removePolicy({ name: String(name) }, { signal: context.signal })

@@ -1,7 +1,10 @@
-/** Draws QR codes in the terminal. Import it dynamically, so that other commands don't run its library. */
+/**
+ * Renders QR codes for the terminal. Import this file dynamically, so that other commands don't
+ * load the QR library.
+ */
 import { encodeQR } from 'qr'
 
-/** Draws a text as a QR code for a terminal. */
+/** Renders text as a QR code made of characters that a terminal can display. */
 export function qrCode(text: string): string {
   return encodeQR(text, 'ascii').trimEnd()
 }

@@ -1,4 +1,7 @@
-/** The commands `history import` and `history rebuild`. */
+/**
+ * The `history import` and `history rebuild` commands, which recreate paths from an exported
+ * history.
+ */
 
 import { existsSync } from 'node:fs'
 import { rm, writeFile } from 'node:fs/promises'
@@ -12,9 +15,13 @@ import { downloadOptions } from '../content/cat.js'
 import { EXIT_PARTLY } from '../output/errors.js'
 import { count, grouped, localTime, shown } from '../output/format.js'
 
-/** So long, because all paths are written again. */
+/** Timeout for a rebuild or import. It is long because every path is rewritten. */
 const REBUILD_TIMEOUT_MS = 3600_000
 
+/**
+ * Runs `history rebuild`: rebuilds the cluster's metadata from an exported history, given as a file
+ * or a CID.
+ */
 export const historyRebuild: CliCommand = async (context, _, { from }) => {
   const { client } = await context.node()
   const { signal } = context
@@ -33,7 +40,10 @@ export const historyRebuild: CliCommand = async (context, _, { from }) => {
   context.note('invite the nodes that have the files: dps-node cluster invite')
 }
 
-/** Exits with 3 if something could not be imported. */
+/**
+ * Runs `history import`: imports the paths of an exported history into a folder. Exits with code 3
+ * if any entry could not be imported.
+ */
 export const historyImport: CliCommand = async (context, [file], { to }) => {
   const target = to === undefined ? '/' : clusterPath(String(to))
   const { client } = await context.node()
@@ -49,7 +59,10 @@ export const historyImport: CliCommand = async (context, [file], { to }) => {
   return failed === 0 ? 0 : EXIT_PARTLY
 }
 
-/** Calls `use` with the path of the exported history. A published one is fetched first. */
+/**
+ * Calls `use` with the local path of an exported history. If `given` is a CID instead of a file,
+ * the export is first downloaded to a temporary file, which is deleted afterwards.
+ */
 export async function withFile<T>(
   context: CommandContext,
   client: ApiClient,
@@ -62,7 +75,7 @@ export async function withFile<T>(
   if (cid === undefined) {
     throw new DpsError('NOT_FOUND', `${given}: no such file, and not a CID`, { exitCode: 4 })
   }
-  // The data directory is the place that both this command and the node can read.
+  // Use the data directory because both this command and the node can read it.
   const temporary = temporaryBeside(join(context.settings.dataDir, 'history'))
   try {
     const { body } = await client.download(cid, downloadOptions(context))

@@ -1,4 +1,7 @@
-/** The last step of `cluster remove` and `node remove`. */
+/**
+ * Removes a member from the cluster after confirming the consequences. This is the final step of
+ * `cluster remove` and `node remove`.
+ */
 import { DpsError } from '../../base/index.js'
 import type { Credential, MemberOutcome } from '../../contract/index.js'
 import type { CommandContext, Options } from '../api/context.js'
@@ -9,7 +12,7 @@ import { confirmLoss, isAsked, isConfirmed } from '../questions.js'
 import { printAuthorities } from './authority.js'
 import { howToMoveFiles, vaultsField, warnOfFolderVaults } from './folder-vaults.js'
 
-/** Elections and snapshots can delay the call, and so does reading all paths. */
+/** Timeout for a removal, which scans all paths and can be delayed by elections and snapshots. */
 const TIMEOUT_MS = 10 * 60_000
 
 export interface RemovalChoices {
@@ -18,13 +21,18 @@ export interface RemovalChoices {
   keepAccess: boolean
 }
 
-/** Reads the options `--force`, `--lost` and `--keep-access`. */
+/**
+ * Reads the `--force`, `--lost` and `--keep-access` options. Throws a usage error if they conflict.
+ */
 export function removalChoices({ force, lost, keepAccess }: Options): RemovalChoices {
   if (lost && keepAccess) throw usageError("--lost and --keep-access can't be used together")
   return { force: force === true, lost: lost === true, keepAccess: keepAccess === true }
 }
 
-/** The files that can't be read without a member, and the credentials that end with it. Changes nothing. */
+/**
+ * Performs a dry run of a removal. Returns the files that would become unreadable and the
+ * credentials that would be revoked.
+ */
 export async function planRemoval(
   context: CommandContext,
   peer: string,
@@ -36,9 +44,11 @@ export async function planRemoval(
 }
 
 /**
- * Names the files, vaults and credentials that go with the member, and asks unless `force` is set.
+ * Removes a member. It first lists the affected files, vaults and credentials, and asks for
+ * confirmation unless `force` is set.
  *
- * @param options.namesVaults false if the caller has named them
+ * @param options.namesVaults whether to warn about the member's folder vaults; false if the caller
+ *   has already done so
  */
 export async function removeMember(
   context: CommandContext,
@@ -53,7 +63,7 @@ export async function removeMember(
   const { client } = await context.running()
   const call = { signal: context.signal, timeoutMs: TIMEOUT_MS }
   const force = choices.force || plan.onlyCopies > 0
-  // The removal may end the caller's own token, so it is the last call.
+  // The removal may revoke the caller's own token, so it must be the last call.
   const status = choices.lost ? await client.cluster.clusterStatus({}, call) : undefined
   const removal = await client.cluster.remove({ peer, ...choices, force }, call)
   const { peerId, role, onlyCopies, revoked, kept } = removal
@@ -105,7 +115,7 @@ async function confirmRemoval(
         : `if the node still runs, ${howToMoveFiles(peer, folderVaults)}; to remove it anyway, add --force`,
     })
   }
-  // Scripts go on without a question: access that ends can be given again.
+  // Scripts continue without confirmation, because revoked access can be granted again.
   const endsAccess = lost ? !wasLost : revoked.some(({ kind }) => kind !== 'invitation')
   if (force || !endsAccess || !isAsked(context)) return
   const warning = lost
@@ -121,6 +131,7 @@ const KIND_NAMES: Record<string, string> = {
   'public-bucket': 'public access to',
 }
 
+/** Prints one line for each credential, stating whether it is revoked or kept. */
 export function printCredentials(
   context: CommandContext,
   event: 'revoke' | 'keep',
@@ -142,7 +153,10 @@ const READABLE = [
   'the secrets in its own settings',
 ]
 
-/** Says what the thief still has, and what people must do. */
+/**
+ * Prints what a thief can still read from a locked-out node, and the steps that the user must take
+ * next.
+ */
 function reportLockOut(
   context: CommandContext,
   removal: MemberOutcome,

@@ -1,4 +1,4 @@
-/** The commands `history retention show` and `set`, `history find`, and `purge`. */
+/** The `history retention`, `history find` and `purge` commands. */
 
 import { shellWord } from '../../base/index.js'
 import { isClusterPath } from '../../client/index.js'
@@ -10,7 +10,7 @@ import { usageError } from '../output/errors.js'
 import { count, grouped, humanBytes, localMinute, localTime, shown } from '../output/format.js'
 import { confirmLoss } from '../questions.js'
 
-/** The fields of the API, with the options and labels that stand for them. */
+/** The retention periods, each as its API field, command-line option and table label. */
 const PERIODS = [
   ['allMs', 'all', 'All states'],
   ['hourlyMs', 'hourly', 'Hourly states'],
@@ -19,13 +19,17 @@ const PERIODS = [
   ['monthlyMs', 'monthly', 'Monthly states'],
 ] as const
 
+/**
+ * Runs `history retention show`: prints how long sealed states are kept, and whether all of their
+ * files can still be restored.
+ */
 export const retentionShow: CliCommand = async (context) => {
   const { client } = await context.node()
   const call = { signal: context.signal, timeoutMs: SCAN_TIMEOUT_MS }
   const retention = await client.history.showRetention({}, call)
   const { lockMs } = retention
   const { windows } = await client.versions.listUndoWindows({}, call)
-  // A lock keeps the files of these folders too.
+  // A retention lock also protects the files in folders that have no undo window.
   const unkept = windows
     .filter(({ windowMs }) => windowMs === 0 && lockMs === 0)
     .map(({ path }) => path)
@@ -51,12 +55,19 @@ export const retentionShow: CliCommand = async (context) => {
   if (contents.incompleteStates > 0) context.note('list these files with: dps-node history verify')
 }
 
+/**
+ * Converts the counts from a check of the files in sealed states to the object printed with
+ * `--json`.
+ */
 export function contentsJson(contents: CheckSealedContentsResponse) {
   const { states, unreadStates, incompleteStates, purged, deleted, lost } = contents
   return { states, unreadStates, incompleteStates, purged, deleted, lost }
 }
 
-/** For example `2 files in 1 of 3 kept states can't be restored: 2 deleted`. */
+/**
+ * Summarizes whether the files in the retained states can be restored, for example `2 files in 1 of
+ * 3 kept states can't be restored: 2 deleted`.
+ */
 export function contentsLine(contents: CheckSealedContentsResponse): string {
   const { states, unreadStates, incompleteStates, purged, deleted, lost } = contents
   const unread =
@@ -71,6 +82,10 @@ export function contentsLine(contents: CheckSealedContentsResponse): string {
   return `${count(lost + deleted + purged, 'file')} in ${where} can't be restored: ${causes.join(', ')}${unread}`
 }
 
+/**
+ * Runs `history retention set`: changes the retention periods or the lock. Asks for confirmation if
+ * sealed states or vault snapshots would be deleted as a result.
+ */
 export const retentionSet: CliCommand = async (context, _, options) => {
   const changes = Object.fromEntries(
     [...PERIODS, ['lockMs', 'lock'] as const].flatMap(([field, name]) => {
@@ -109,7 +124,11 @@ export const retentionSet: CliCommand = async (context, _, options) => {
   await retentionShow(context, _, options)
 }
 
-/** Vaults follow the same rule, and may have snapshots of states that the cluster no longer has. */
+/**
+ * Returns a warning for each vault that may delete snapshots sooner under a shorter retention.
+ * Vaults follow the same retention policy, and may have snapshots of states that the cluster no
+ * longer has.
+ */
 async function snapshotLosses(context: CommandContext): Promise<string[]> {
   const { client } = await context.node()
   const { vaults } = await client.vaults.listVaults({}, { signal: context.signal })
@@ -121,6 +140,7 @@ async function snapshotLosses(context: CommandContext): Promise<string[]> {
     )
 }
 
+/** Runs `history find`: lists the ranges of blocks in which a path or CID appears. */
 export const historyFind: CliCommand = async (context, [given]) => {
   const text = String(given)
   const target = isClusterPath(text) ? { path: text } : { cid: (await parseTarget(text)).ref }
@@ -145,7 +165,10 @@ export const historyFind: CliCommand = async (context, [given]) => {
   context.table(rows, 3)
 }
 
-/** Reading all paths of a large cluster takes some time, and so does the new block. */
+/**
+ * Timeout for calls that scan every path and may seal a new block, both of which are slow in a
+ * large cluster.
+ */
 export const SCAN_TIMEOUT_MS = 3600_000
 
 const KINDS: Record<string, string> = {
@@ -155,6 +178,11 @@ const KINDS: Record<string, string> = {
   pin: 'pin',
 }
 
+/**
+ * Runs `purge`: permanently destroys a path with all its earlier versions, or every file with a
+ * given CID. It lists the affected items first, and asks for confirmation unless `--force` is
+ * given.
+ */
 export const purge: CliCommand = async (context, [given], options) => {
   const text = String(given)
   const target = isClusterPath(text) ? { path: text } : { cid: (await parseTarget(text)).ref }

@@ -1,4 +1,4 @@
-/** The commands `scrub`: the regular check of all chunks on this node. */
+/** The `scrub` commands, which control the periodic integrity check of all chunks on this node. */
 import { formatDuration } from '../../config/index.js'
 import type { ScrubStatus } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
@@ -6,14 +6,23 @@ import { reportVerify } from '../content/content.js'
 import { EXIT_PARTLY } from '../output/errors.js'
 import { count, localTime } from '../output/format.js'
 
+/**
+ * Runs `scrub status`: shows the scrub's schedule and progress, and when the last scrub finished.
+ */
 export const scrubStatus: CliCommand = async (context) => {
   const { client } = await context.running()
   showStatus(context, await client.durability.scrubStatus({}, { signal: context.signal }))
 }
 
+/** Runs `scrub pause`: pauses the background scrub on this node. */
 export const scrubPause: CliCommand = (context) => pause(context, true)
+/** Runs `scrub resume`: resumes a paused background scrub. */
 export const scrubResume: CliCommand = (context) => pause(context, false)
 
+/**
+ * Runs `scrub run`: scrubs all chunks on this node now. Exits with code 3 if any corrupt chunk
+ * could not be repaired.
+ */
 export const scrubRun: CliCommand = async (context) => {
   const { client } = await context.running()
   const { signal, progressHz } = context

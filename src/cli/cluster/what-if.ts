@@ -1,9 +1,16 @@
-/** `node what-if` shows what would happen if nodes failed, and `node drill` tries it. */
+/**
+ * The `node what-if` command, which predicts the effect of failures, and `node drill`, which
+ * simulates a failure on the live cluster.
+ */
 import { DpsError } from '../../base/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { usageError } from '../output/errors.js'
 import { count, humanBytes, humanTime, shown } from '../output/format.js'
 
+/**
+ * Runs `node what-if`: predicts the effect of losing nodes, a zone or a disk. With `--add`, it
+ * estimates the capacity gained from more storage instead.
+ */
 export const nodeWhatIf: CliCommand = async (context, [given], options) => {
   const nodes = Array.isArray(given) ? given.map(String) : []
   const { zone = '', disk = '' } = options as { zone?: string; disk?: string }
@@ -71,7 +78,11 @@ export const nodeWhatIf: CliCommand = async (context, [given], options) => {
   row('Room', `${humanBytes(usableBytesThen)} for files, now ${humanBytes(usableBytes)}`)
 }
 
-/** @param name of the node that would get a disk; undefined for a new node */
+/**
+ * Prints how much more the cluster could store with `sizeBytes` of additional storage.
+ *
+ * @param name the node that would get the new disk, or undefined for a new node
+ */
 async function showRoom(
   context: CommandContext,
   name: string | undefined,
@@ -97,6 +108,7 @@ async function showRoom(
   )
 }
 
+/** Runs `node drill`: makes a node simulate a failure for a limited time. */
 export const nodeDrill: CliCommand = async (context, [given], options) => {
   const node = String(given)
   const { client } = await context.running()

@@ -1,4 +1,7 @@
-/** The command `cat`. In a file of its own, because it needs none of the code that writes files. */
+/**
+ * The `cat` command. It is a separate file so that it doesn't load the code that writes local
+ * files.
+ */
 
 import { isClusterPath } from '../../client/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
@@ -11,6 +14,10 @@ import { toStdout } from '../local/stdout.js'
 import { lookingFor } from './content.js'
 import type { IpfsTarget } from './ipfs-target.js'
 
+/**
+ * Runs `cat`: writes a file, or a byte range of it, to stdout. The file can be a path on the drive,
+ * a CID, a ticket or an IPFS CID.
+ */
 export const cat: CliCommand = async (context, [given], options) => {
   const ofIpfs = await ipfsTarget(String(given), options)
   if (ofIpfs !== undefined) {
@@ -23,12 +30,13 @@ export const cat: CliCommand = async (context, [given], options) => {
   if (typeof target !== 'string' && (await needsTemporaryPeer(context, target)))
     return (await import('./temporary-get.js')).catAsTemporaryPeer(context, target, range)
   const { client } = await context.node()
-  // The first request fails at once if the node doesn't answer.
+  // The first request is not retried, so the command fails immediately if the node doesn't respond.
   const node = new LastingNode(context, client)
   if (typeof target === 'string') {
     const state = await readStateOf(context, client, options)
     const first = await client.downloadPath(target, { ...range, ...state })
-    // No file has the empty CID, so two versions are never joined.
+    // Resume only with the same CID, so that two versions are never spliced together. An empty CID
+    // matches no file.
     const same = { ...state, cid: first.cid ?? '' }
     const rest: Opener = (client, range) => client.downloadPath(target, { ...range, ...same })
     return toStdout(context, resuming(node, range, rest, first))
@@ -41,17 +49,24 @@ export const cat: CliCommand = async (context, [given], options) => {
   await toStdout(context, resuming(node, range, open, await open(client, range)))
 }
 
-/** Parses a CID at once, so that a wrong one fails before a node is started. Paths stay as they are. */
+/**
+ * Parses a CID or ticket up front, so that an invalid one fails before a node is started. A path on
+ * the drive is returned unchanged.
+ */
 export async function targetOf(given: string): Promise<Target | string> {
   return isClusterPath(given) ? given : parseTarget(given)
 }
 
-/** Returns undefined if `given` is a path of the cluster or a CID of this program. */
+/**
+ * Parses the argument as an IPFS target. Returns undefined if it is a path on the drive or a native
+ * dps-node CID.
+ */
 export async function ipfsTarget(given: string, options: Options): Promise<IpfsTarget | undefined> {
   if (isClusterPath(given) && options.from === undefined) return undefined
   return (await import('./ipfs-target.js')).parseIpfsTarget(given, options)
 }
 
+/** Returns the options for a download: the `get.timeout` setting and the command's abort signal. */
 export function downloadOptions({ settings, signal }: CommandContext) {
   return { timeoutMs: settings.get.timeoutMs, signal }
 }

@@ -1,4 +1,4 @@
-/** The command `verify --quick`: asks all nodes whether they have their files. */
+/** Implements `verify --quick`, which asks every node whether it has the files assigned to it. */
 
 import type { NodeCheck } from '../../contract/index.js'
 import type { CommandContext } from '../api/context.js'
@@ -6,6 +6,10 @@ import { EXIT_PARTLY } from '../output/errors.js'
 import { count, shown } from '../output/format.js'
 import { reportUnreadable } from './lost-files.js'
 
+/**
+ * Asks every node to check its copies, and prints the results. Returns exit code 3 if a node could
+ * not be checked, chunks are still missing or files are unreadable, and 0 otherwise.
+ */
 export async function checkCopies(context: CommandContext): Promise<number> {
   const { client } = await context.running()
   context.progress.waiting('asking all nodes')
@@ -33,7 +37,7 @@ export async function checkCopies(context: CommandContext): Promise<number> {
   return isWhole && !isUnreadable ? 0 : EXIT_PARTLY
 }
 
-/** Longer than the deadline that the node itself sets for the check. */
+/** Timeout for the call. It is longer than the node's own deadline for the check. */
 const CHECK_TIMEOUT_MS = 11 * 60_000
 
 function resultOf({ error, checked, missing, repaired, asked, failed }: NodeCheck): string[] {

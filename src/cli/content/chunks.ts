@@ -1,4 +1,4 @@
-/** `stat --chunks` lists the chunks of a file, and the nodes that have them. */
+/** Implements `stat --chunks`, which lists a file's chunks and the nodes that store them. */
 
 import type { ApiClient } from '../../client/index.js'
 import { isClusterPath } from '../../client/index.js'
@@ -8,6 +8,9 @@ import { parseTarget } from '../api/target.js'
 import { usageError } from '../output/errors.js'
 import { humanBytes, shown } from '../output/format.js'
 
+/**
+ * Prints the index, CID, size and online holders of each chunk of a file, given as a path or a CID.
+ */
 export async function listChunks(
   context: CommandContext,
   given: string,

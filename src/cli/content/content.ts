@@ -1,4 +1,19 @@
-/** The commands `ls`, `stat`, `pin`, `gc` and `verify`. */
+/**
+ * The `ls`, `stat`, `pin`, `gc` and `verify` commands.
+ *
+ * `ls`, `stat` and `pin` accept either a path on the drive or a CID. This file handles CIDs and
+ * tickets, and passes paths on to the namespace commands and to `kept-folders.ts`. A CID is parsed
+ * before connecting, so that a typo fails without starting a node. For a ticket, the node is also
+ * asked to connect to the publisher in the background.
+ *
+ * The commands connect with `context.node()`, so they also work on the data directory of a stopped
+ * node, although they then can't fetch from peers.
+ *
+ * Long operations stream events from the node and end with a summary. A stream that ends without
+ * its summary is reported as an error, so that an interrupted fetch, garbage collection or
+ * verification is never mistaken for a complete one. `followFetch` and `reportVerify` display these
+ * streams, and are shared with `get` and `scrub run`.
+ */
 import { DpsError } from '../../base/index.js'
 import { isClusterPath } from '../../client/index.js'
 import type { FetchEvent, LeasedSpace, PinListResponse, VerifyEvent } from '../../contract/index.js'
@@ -16,6 +31,7 @@ import { confirmLoss } from '../questions.js'
 import { listChunks } from './chunks.js'
 import { keepFolder, listKeptFolders, releaseFolder } from './kept-folders.js'
 
+/** Runs `ls`: lists a path on the drive, or the entries under a CID. */
 export const ls: CliCommand = async (context, [given = '/'], options) => {
   const long = options.long === true
   if (isClusterPath(String(given))) {
@@ -30,7 +46,8 @@ export const ls: CliCommand = async (context, [given = '/'], options) => {
   const entries = client.content.list(request, { signal: context.signal })
   for await (const entry of entries) {
     const { kind, cid, sizeBytes } = entry
-    // The list of a file contains only the file itself, without a name. The given path may end with its name.
+    // Listing a file returns a single entry without a name, so fall back to the last component of
+    // the given path.
     const name = entry.name || (target.names.at(-1) ?? '')
     if (context.json) {
       const link = kind === 'symlink' ? { target: entry.target } : {}
@@ -45,16 +62,23 @@ export const ls: CliCommand = async (context, [given = '/'], options) => {
   }
 }
 
+/** Returns the progress message to show while searching for a CID. */
 export function lookingFor(cid: string): string {
   return `looking for ${cid.slice(0, 12)}…`
 }
 
-/** The widths are fixed, because entries are printed before the longest one is known. */
+/**
+ * Formats the kind and size columns of a long listing. The widths are fixed because entries are
+ * printed as they arrive.
+ */
 function longPrefix(kind: string, sizeBytes: number): string {
   return `${kind.padEnd(9)}  ${humanBytes(sizeBytes).padStart(9)}`
 }
 
-/** Up to this many pins are sorted by name. Sorting more would take too much memory. */
+/**
+ * Maximum number of pins that are sorted by name. Longer lists are printed unsorted to limit memory
+ * use.
+ */
 const SORTED_MAX = 10_000
 
 async function* sortedByName(
@@ -97,9 +121,16 @@ function pinJson({ cid, name, kind, sizeBytes, createdAt, expiresAt, policy }: P
   return { name, kind, cid, sizeBytes, createdAt, ...ends, policy: policy || null }
 }
 
-/** Longer than the API's usual minute, because the node reads every manifest of a folder. */
+/**
+ * Timeout for `stat` of a CID. It is longer than the API's default of one minute because the node
+ * reads every manifest in a folder.
+ */
 const STAT_MS_MAX = 3600 * 1000
 
+/**
+ * Runs `stat`: prints details about a path on the drive or a CID, or lists a file's chunks with
+ * `--chunks`.
+ */
 export const stat: CliCommand = async (context, [given], options) => {
   if (options.chunks === true) {
     await listChunks(context, String(given), options)
@@ -121,6 +152,10 @@ export const stat: CliCommand = async (context, [given], options) => {
   else statScreen(context, answer, await nodeNames(context))
 }
 
+/**
+ * Runs `pin add`: fetches and pins each given CID or ticket. For a path on the drive, it keeps a
+ * local copy of that folder.
+ */
 export const pinAdd: CliCommand = async (context, [given], options) => {
   const targets = given as string[]
   for (const path of targets.filter(isClusterPath)) await keepFolder(context, path, options)
@@ -139,6 +174,7 @@ export const pinAdd: CliCommand = async (context, [given], options) => {
   }
 }
 
+/** Fetches and pins a CID while showing progress, and returns the summary of the fetch. */
 export async function pinContent(
   context: CommandContext,
   cid: string,
@@ -160,7 +196,7 @@ export interface FetchResult {
   peers: string[]
 }
 
-/** Shows the progress of a fetch. Resolves to its summary. */
+/** Displays the progress events of a fetch, and returns its final summary. */
 export async function followFetch(
   context: CommandContext,
   events: AsyncIterable<FetchEvent>,
@@ -190,7 +226,10 @@ export async function followFetch(
   return result
 }
 
-/** Unpins all given CIDs and paths. If some were not pinned, it fails with NOT_FOUND (exit 4) at the end. */
+/**
+ * Runs `pin rm`: unpins each given CID and path. If one of them wasn't pinned, the rest are still
+ * processed and the command then fails with NOT_FOUND (exit code 4).
+ */
 export const pinRemove: CliCommand = async (context, [given]) => {
   const targets = await Promise.all(
     (given as string[]).map((each) => (isClusterPath(each) ? each : canonicalCid(each))),
@@ -212,6 +251,10 @@ async function unpin(context: CommandContext, cid: string): Promise<void> {
   else context.line(`unpinned ${cid}`)
 }
 
+/**
+ * Runs `pin ls`: lists all pins, or the pin of one CID. Fails with NOT_FOUND if that CID isn't
+ * pinned.
+ */
 export const pinList: CliCommand = async (context, [given], options) => {
   if (given === undefined) {
     await listPins(context, options.long === true)
@@ -228,11 +271,15 @@ export const pinList: CliCommand = async (context, [given], options) => {
   throw new DpsError('NOT_FOUND', `${cid} is not pinned`)
 }
 
+/**
+ * Runs `gc`: frees unreferenced chunks, and reports the space that unfinished transfers still hold.
+ */
 export const gc: CliCommand = async (context, _args, options) => {
   const dryRun = options.dryRun === true
   const request = { dryRun, former: options.former === true, all: options.all === true }
   const { client } = await context.node()
-  // The dry run for the question fails if a former file is damaged, which must not prevent freeing it.
+  // The confirmation needs a dry run, which fails if a file from a former cluster is corrupt.
+  // `--force` skips it, so that the space can still be freed.
   if (request.former && !dryRun && options.force !== true) await confirmFormer(context)
   context.progress.start('checking')
   let done = false
@@ -282,7 +329,7 @@ function leasedJson({ purpose, subject, chunks, bytes, untilMs, isRunning }: Lea
   return { purpose, cid, path, chunks, bytes, until }
 }
 
-/** Prints how much space unfinished work uses, and how to free it. */
+/** Prints how much space is held by running or interrupted transfers, and how to free it. */
 function noteLeased(context: CommandContext, leased: readonly LeasedSpace[]): void {
   for (const { purpose, subject, bytes, untilMs, isRunning } of leased) {
     const what = `${purpose}${subject === '' ? '' : ` of ${subject}`}`
@@ -295,7 +342,11 @@ function noteLeased(context: CommandContext, leased: readonly LeasedSpace[]): vo
   context.note('hint: free it now with: dps-node gc --all')
 }
 
-/** The exit code is 3 if damaged chunks remain or files can't be read. Repaired chunks are listed, but are no failure. */
+/**
+ * Runs `verify`: checks stored chunks against their hashes, and repairs them with `--repair`. Exits
+ * with code 3 if corrupt chunks remain or files are unreadable. Repaired chunks are listed but
+ * don't count as a failure.
+ */
 export const verify: CliCommand = async (context, [given], options) => {
   const cid = given === undefined ? '' : await canonicalCid(String(given))
   const repair = options.repair === true
@@ -317,12 +368,15 @@ export const verify: CliCommand = async (context, [given], options) => {
   }
   if (remaining > 0) return EXIT_PARTLY
   if (cid !== '') return 0
-  // Intact chunks on this node don't prove that the files of the cluster can be read.
+  // Even if all chunks on this node are intact, some of the cluster's files may be unreadable.
   const { reportUnreadable } = await import('./lost-files.js')
   return (await reportUnreadable(context)) ? EXIT_PARTLY : 0
 }
 
-/** Shows the events of a check. @returns the number of chunks that are still damaged */
+/**
+ * Displays the progress and results of a verification, and returns the number of chunks that are
+ * still corrupt.
+ */
 export async function reportVerify(
   context: CommandContext,
   events: AsyncIterable<VerifyEvent>,

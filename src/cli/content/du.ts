@@ -1,4 +1,4 @@
-/** `du` prints the sizes of folders, including everything below them. */
+/** The `du` command, which prints the total sizes of folders. */
 import { toDpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import { isClusterPath } from '../../client/index.js'
@@ -11,13 +11,16 @@ import { grouped, humanBytes, localDay, shown } from '../output/format.js'
 
 interface Sized {
   name: string
-  /** Only for a bucket, whose path doesn't begin with that of the top folder. */
+  /**
+   * The full path. Set only for an S3 bucket, whose path doesn't start with the path of the root
+   * folder.
+   */
   path?: string
   isFolder: boolean
   sizeBytes: number
 }
 
-/** Prints the folders in a folder, then the folder itself. */
+/** Runs `du`: prints the total size of each subfolder, followed by that of the folder itself. */
 export const du: CliCommand = async (context, [given = '/'], options) => {
   const path = String(given)
   const stale = options.stale === true
@@ -45,7 +48,10 @@ export const du: CliCommand = async (context, [given = '/'], options) => {
   context.note(`the trash holds ${pastLine(past)}; free it with: dps-node trash empty --all`)
 }
 
-/** The manifest of a folder contains the size of each folder in it. */
+/**
+ * Lists the entries under a CID with their sizes. No recursion is needed, because a folder's
+ * manifest records the size of each subfolder.
+ */
 async function* contentEntries(
   client: ApiClient,
   request: { cid: string; timeoutMs: number },
@@ -70,7 +76,8 @@ async function* pathEntries(
   for await (const { entries } of client.namespace.listPath(request, { signal })) {
     for (const { name, kind, path: below, sizeBytes, sizeIsPartial } of entries) {
       const isFolder = kind === 'directory'
-      // A folder that only leads to those of the caller has no size.
+      // The node reports no size for a folder that the caller can see only because it is an
+      // ancestor of their own folders.
       const isKnown = !isFolder || (sizeBytes > 0 && !sizeIsPartial)
       const size = isKnown ? sizeBytes : await bytesBelow(client, below, { stale, signal })
       yield {
@@ -92,15 +99,17 @@ async function bytesBelow(
   try {
     for await (const { sizeBytes } of pathEntries(client, folder, options)) bytes += sizeBytes
   } catch (error) {
-    // The folder was removed after it had been listed.
+    // The folder was removed after it was listed.
     if (toDpsError(error).code !== 'NOT_FOUND') throw error
   }
   return bytes
 }
 
 /**
- * For example `1.5 GiB: 3 removed, 12 replaced, kept for 7d; the history needs 1.2 GiB of it, until 2027-01-21 at the
- * latest`. With too many versions to count: `up to 9.0 GiB in about 25,000 entries, kept for 7d`.
+ * Formats the space used by the trash and earlier versions, for example `1.5 GiB: 3 removed, 12
+ * replaced, kept for 7d; the history needs 1.2 GiB of it, until 2027-01-21 at the latest`. If there
+ * are too many versions to count, it gives an estimate: `up to 9.0 GiB in about 25,000 entries,
+ * kept for 7d`.
  */
 export function pastLine({ removed, replaced, ...past }: StatusResponse_Past): string {
   const kept = `kept for ${formatDuration(past.windowMs)}`

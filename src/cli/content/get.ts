@@ -1,4 +1,4 @@
-/** The command `get`. */
+/** The `get` command, which downloads a file or folder. */
 
 import { resolve } from 'node:path'
 import { childController, DpsError, toDpsError } from '../../base/index.js'
@@ -41,6 +41,10 @@ import { followFetch } from './content.js'
 
 const JSON_PROGRESS_HZ = 4
 
+/**
+ * Runs `get`: downloads a path on the drive, a CID, a ticket or an IPFS CID to the local file
+ * system, or to stdout with `-o -`.
+ */
 export const get: CliCommand = async (context, [given], options) => {
   const force = options.force === true
   const output = options.output as string | undefined
@@ -59,7 +63,8 @@ export const get: CliCommand = async (context, [given], options) => {
   const { name } = source
   if (output === undefined) requireFileName(name)
   const wanted = resolve(context.io.cwd, output ?? name)
-  // Checked before anything is fetched. Checked again before writing, because the files here may change.
+  // Fail early, before fetching anything. The checks are repeated before writing, because local
+  // files may change in the meantime.
   if (output !== '-') {
     await refuseOverwrite(wanted, force)
     await requireParentFolder(wanted)
@@ -86,7 +91,8 @@ export const get: CliCommand = async (context, [given], options) => {
     maxEntries: settings.get.maxEntries,
     outageTimeoutMs: outageTimeoutMs(context),
     reportsFolder: output !== '-',
-    // They also show that an outage has ended.
+    // Request progress events even without a progress bar, because they show that an outage is
+    // over.
     progressHz: context.json ? JSON_PROGRESS_HZ : context.progressHz || 1,
   }
   let mostBytes = 0
@@ -117,7 +123,7 @@ export const get: CliCommand = async (context, [given], options) => {
     onFolderBegun({ cid, sizeBytes, kind: 'directory' })
     arrival.advance(storedBytes)
   }).catch(async (error) => {
-    // Only the files of the namespace have attributes.
+    // Only files in the namespace have attributes, so a source with attributes can't be a folder.
     arrival.isIncomplete =
       attributes === undefined &&
       isMissing(error) &&
@@ -156,14 +162,14 @@ export const get: CliCommand = async (context, [given], options) => {
   }
 }
 
-/** Asks only for what the node has fetched already. */
+/** Checks whether a CID is a folder, using only what the node has already fetched. */
 async function isFolder(
   { signal }: CommandContext,
   client: ApiClient,
   cid: string,
 ): Promise<boolean> {
   try {
-    // The list of a file contains only the file itself, without a name.
+    // Listing a file returns a single entry without a name.
     for await (const { name } of client.content.list({ cid, timeoutMs: 1 }, { signal }))
       return name !== ''
   } catch {
@@ -173,12 +179,15 @@ async function isFolder(
 }
 
 interface Source {
-  /** A CID, or names below it (`<cid>/a/b`), as the API accepts them. */
+  /** A CID with an optional path under it (`<cid>/a/b`), in the form that the API accepts. */
   ref: string
   name: string
-  /** Only files of the namespace have attributes. */
+  /** The file's mode and modification time. Only files in the namespace have them. */
   attributes?: FileAttributes
-  /** Set for a caller who may use only some folders, and so must download the file by its path. */
+  /**
+   * Set if the caller is restricted to some folders, and therefore must download the file by path
+   * instead of by CID.
+   */
   limited?: {
     place: { path: string; state: ReadMoment }
     sizeBytes: number
@@ -186,7 +195,10 @@ interface Source {
   }
 }
 
-/** Looks up a path of the namespace. A file is then fetched by its CID, a folder by its path. */
+/**
+ * Resolves the target of `get`. A path on the drive is looked up so that a file can be fetched by
+ * its CID, whereas a folder is fetched by its path.
+ */
 async function sourceOf(
   context: CommandContext,
   client: ApiClient,
@@ -194,7 +206,8 @@ async function sourceOf(
   options: Options,
 ): Promise<(Source & { kind?: undefined }) | PathFolder> {
   if (typeof target !== 'string') {
-    // Later calls wait for a node that doesn't answer. This one fails at once.
+    // Make one call without retries, so that an unresponsive node fails immediately. Later calls
+    // would wait for it.
     await ownFolders(context, client)
     await introducePublisher(context, target)
     return { ref: target.ref, name: nameOfTarget(target) }

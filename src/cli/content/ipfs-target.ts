@@ -1,4 +1,7 @@
-/** Recognises the CIDs of files that other programs offer on IPFS. In a file of its own, because `get` loads it for each CID. */
+/**
+ * Recognizes the CIDs of files that other programs serve on IPFS. This is a small, separate file
+ * because `get` loads it for every CID.
+ */
 import { CID } from 'multiformats/cid'
 import type { Options } from '../api/context.js'
 import { usageError } from '../output/errors.js'
@@ -13,8 +16,9 @@ export interface IpfsTarget {
 }
 
 /**
- * Parses the argument of `get` and `cat`. Returns undefined if the argument names no file of IPFS. Files of one chunk have the same CID here and there, so
- * for them `from` decides.
+ * Parses the argument of `get` or `cat` as an IPFS target, or returns undefined if it isn't one. A
+ * single-chunk file has the same CID in dps-node and IPFS, so it counts as an IPFS file only if
+ * `--from` is given.
  */
 export function parseIpfsTarget(given: string, { from }: Options): IpfsTarget | undefined {
   const [root = '', ...names] = given.replace(/^(\/ipfs\/|ipfs:\/\/)/, '').split('/')

@@ -1,4 +1,4 @@
-/** `get` and `cat` of files that other programs offer on IPFS. They need no node. */
+/** Implements `get` and `cat` for files that other programs serve on IPFS. Neither needs a node. */
 
 import { resolve } from 'node:path'
 import { CID } from 'multiformats/cid'
@@ -19,6 +19,7 @@ import { usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'
 import type { IpfsTarget } from './ipfs-target.js'
 
+/** Downloads an IPFS file or folder from a gateway or Bitswap peer, and returns the exit code. */
 export async function getFromIpfs(
   context: CommandContext,
   { cid, names }: IpfsTarget,
@@ -65,6 +66,7 @@ export async function getFromIpfs(
   return reportSaved(context, { sizeBytes: found.sizeBytes, leftOut: [] }, summary)
 }
 
+/** Writes an IPFS file, or a byte range of it, to stdout. */
 export async function catFromIpfs(
   context: CommandContext,
   { cid, names }: IpfsTarget,
@@ -102,7 +104,10 @@ async function readerOf(context: CommandContext, cid: CID, options: Options): Pr
   return new IpfsReader(new GatewayBlocks(gateways, { timeoutMs }), { signal })
 }
 
-/** Accepts `http://host:8080` and `/dns4/host/tcp/8080/http`. */
+/**
+ * Parses a gateway address, given as a URL (`http://host:8080`) or a multiaddr
+ * (`/dns4/host/tcp/8080/http`), and returns its origin.
+ */
 function gatewayOf(from: string): string {
   const match = /^\/(?:ip4|ip6|dns|dns4|dns6)\/([^/]+)\/tcp\/(\d+)\/(https?)$/.exec(from)
   const [, host = '', port, scheme] = match ?? []

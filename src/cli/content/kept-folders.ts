@@ -1,4 +1,7 @@
-/** The commands `pin` for paths: folders of the cluster that this node keeps whole, whatever is added to them. */
+/**
+ * Implements `pin` for paths. This node keeps a complete local copy of a pinned folder, including
+ * files that are added later.
+ */
 import { shellWord } from '../../base/index.js'
 import type { KeptFolder } from '../../contract/index.js'
 import type { CommandContext } from '../api/context.js'
@@ -6,6 +9,10 @@ import { unfinished } from '../api/unfinished.js'
 import { usageError } from '../output/errors.js'
 import { count, grouped, humanBytes, shown } from '../output/format.js'
 
+/**
+ * Pins a folder of the drive on this node, and shows progress while its files are fetched. Throws a
+ * usage error for options that apply only to CIDs.
+ */
 export async function keepFolder(
   context: CommandContext,
   path: string,
@@ -37,6 +44,7 @@ export async function keepFolder(
   context.note(`warning: ${missing} can't be fetched now; the node tries again by itself`)
 }
 
+/** Unpins a folder, so that this node no longer has to keep a complete copy of it. */
 export async function releaseFolder(context: CommandContext, path: string): Promise<void> {
   const { client } = await context.node()
   await client.content.releaseFolder({ path }, { signal: context.signal })
@@ -44,6 +52,7 @@ export async function releaseFolder(context: CommandContext, path: string): Prom
   else context.line(`unpinned ${shown(path)}`)
 }
 
+/** Prints the folders pinned on this node, with their file counts and sizes. */
 export async function listKeptFolders(context: CommandContext): Promise<void> {
   const { client } = await context.node()
   const { folders } = await client.content.keptFolders({}, { signal: context.signal })

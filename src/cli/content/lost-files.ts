@@ -1,4 +1,7 @@
-/** The commands `repair ls` and `repair give-up`: files that can't be read, or that have no copy to spare. */
+/**
+ * The `repair ls` and `repair give-up` commands, which deal with files that are unreadable or have
+ * no redundancy.
+ */
 import { shellWord, toDpsError } from '../../base/index.js'
 import type { EndangeredFile } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
@@ -8,14 +11,20 @@ import { count, humanBytes, shown } from '../output/format.js'
 import { confirmLoss } from '../questions.js'
 import { coldText } from '../vault/status.js'
 
-/** Reading a very large namespace takes minutes. */
+/** Timeout for listing endangered files. Scanning a very large namespace takes minutes. */
 const LIST_TIMEOUT_MS = 3_600_000
-/** A read of an unreadable file takes a second or more to fail. */
+/**
+ * Number of files that are test-read concurrently, because reading an unreadable file takes a
+ * second or more to fail.
+ */
 const READS_AT_ONCE = 32
-/** The unreadable files that `verify` names. */
+/** Maximum number of unreadable files that `verify` lists. */
 const NAMED_MAX = 20
 
-/** The exit code is 3 if a file can't be read. */
+/**
+ * Runs `repair ls`: lists the files that are lost, unavailable or at risk. Exits with code 3 if any
+ * file is unreadable.
+ */
 export const repairList: CliCommand = async (context, [path = '/']) => {
   const { files, unlisted } = await findFiles(context, String(path))
   showFiles(context, files)
@@ -39,7 +48,10 @@ export const repairList: CliCommand = async (context, [path = '/']) => {
   return isWhole ? 0 : EXIT_PARTLY
 }
 
-/** Moves lost files to the trash, so that they can still be restored if their bytes return. */
+/**
+ * Runs `repair give-up`: moves lost files to the trash, from where they can still be restored if
+ * their data reappears.
+ */
 export const repairGiveUp: CliCommand = async (context, [path = '/'], options) => {
   const isChosen = ({ state, vault }: EndangeredFile) =>
     state === 'lost' || (options.unavailable === true && vault === '')
@@ -59,7 +71,7 @@ export const repairGiveUp: CliCommand = async (context, [path = '/'], options) =
   }
   if (options.force !== true) {
     await confirm(context, files)
-    // Their nodes may have returned while the question was open.
+    // Check again, because nodes may have come back online while we waited for confirmation.
     const again = await findUnreadable(context, String(path), isChosen)
     const still = new Set(again.files.map((file) => file.path))
     for (const { path } of files) {
@@ -70,7 +82,7 @@ export const repairGiveUp: CliCommand = async (context, [path = '/'], options) =
   const { client } = await context.running()
   for (const { path, version } of files) {
     try {
-      // With its version, so that a file that was put again meanwhile stays.
+      // Pass the version, so that a file that was re-uploaded in the meantime is not removed.
       const { keptUntilMs } = await client.namespace.removePath(
         { path, version },
         { signal: context.signal },
@@ -89,9 +101,11 @@ export const repairGiveUp: CliCommand = async (context, [path = '/'], options) =
 }
 
 /**
- * Finds the files that are listed as unreadable, and of which a read fails too. A cache may still have them.
+ * Finds the files that are reported as unreadable, and confirms each by trying to read it, because
+ * a cache may still have the data.
  *
- * @throws UNAVAILABLE without a quorum: to a node that is cut off, healthy files on other nodes look unavailable
+ * @throws UNAVAILABLE without a quorum, because healthy files on other nodes look unavailable to a
+ *   partitioned node
  */
 async function findUnreadable(
   context: CommandContext,
@@ -112,12 +126,15 @@ async function findUnreadable(
   return { files: unreadable, unlisted, waiting: all.length - listed.length }
 }
 
-/** Reads the whole file. @throws errors that say nothing about its bytes */
+/**
+ * Checks whether a file is readable by reading all of it. Errors unrelated to the availability of
+ * its data are rethrown.
+ */
 async function canRead(context: CommandContext, { path, cid }: EndangeredFile): Promise<boolean> {
   const { client } = await context.running()
   try {
     const options = { signal: context.signal }
-    // An object of a bucket can't be read by its path.
+    // An object in an S3 bucket can't be downloaded by path.
     const { body } = await (path.startsWith('s3://')
       ? client.download(cid, options)
       : client.downloadPath(path, options))
@@ -145,11 +162,11 @@ async function confirm(context: CommandContext, files: EndangeredFile[]): Promis
   })
 }
 
-/** Says so if the cluster has files that can't be read. @returns whether it has */
+/** Reports any unreadable files in the cluster, and returns whether there are any. */
 export async function reportUnreadable(context: CommandContext): Promise<boolean> {
   const { client, offline } = await context.node()
   const hasColdFaults = await reportColdFiles(context)
-  // Without a running node, nothing is known about the other members.
+  // Without a running node, we know nothing about the other members.
   if (offline) return hasColdFaults
   const health = await client.durability
     .repairStatus({}, { signal: context.signal })
@@ -170,7 +187,10 @@ export async function reportUnreadable(context: CommandContext): Promise<boolean
   return true
 }
 
-/** A check of the nodes proves nothing about cold files. @returns whether some are known to be lost or unavailable */
+/**
+ * Notes that cold files were not checked, because verifying the nodes doesn't read any vault.
+ * Returns whether any cold files are already known to be lost or unavailable.
+ */
 async function reportColdFiles(context: CommandContext): Promise<boolean> {
   const { client } = await context.node()
   const listed = await client.vaults.listVaults({}, { signal: context.signal })
@@ -189,7 +209,10 @@ function isUnreadable({ state }: EndangeredFile): boolean {
 
 const ORDER = ['lost', 'unavailable', 'at-risk']
 
-/** @returns the files, the worst first, and the number of lost ones that only another node can name */
+/**
+ * Returns the endangered files under a path, most severe first, and the number of lost files that
+ * only another node can list.
+ */
 async function findFiles(context: CommandContext, path: string) {
   const { client } = await context.running()
   const files: EndangeredFile[] = []

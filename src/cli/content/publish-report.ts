@@ -1,4 +1,7 @@
-/** Prints each published entry, and one summary for all calls of a command. */
+/**
+ * Prints each published entry, followed by one summary that covers all API calls made by the
+ * command.
+ */
 
 import type { Added, Copy, Excluded, PublishEvent } from '../../contract/index.js'
 import type { CommandContext } from '../api/context.js'
@@ -7,21 +10,25 @@ import { unfinished } from '../api/unfinished.js'
 import { EXIT_PARTLY } from '../output/errors.js'
 import { count, entries, grouped, shown, transferred } from '../output/format.js'
 
-/** Notices that don't change the exit code. */
+/** Codes of the notices that don't affect the exit code. */
 const HARMLESS = ['SKIPPED', 'KEPT']
 /** Maximum number of excluded entries that the text output lists. */
 const EXCLUDED_SHOWN_MAX = 10
 
 export interface PublishReportInit {
-  /** All lines, CIDs only, or the CID of the last root only. */
+  /** What to print: a full line per entry, only the CIDs, or only the CID of the last root. */
   style: 'full' | 'cids' | 'root'
-  /** Verb of the summary line. */
+  /** The verb used in the summary line. */
   verb: 'published' | 'hashed'
 }
 
+/**
+ * Prints the events of one or more publish calls, and accumulates their totals for the summary and
+ * exit code.
+ */
 export class PublishReport {
   added = 0
-  /** The published files and folders themselves, without what is in the folders. */
+  /** The top-level files and folders that were published, excluding the folders' contents. */
   readonly roots: Pick<Added, 'cid' | 'name'>[] = []
   readonly #context: CommandContext
   readonly #init: PublishReportInit
@@ -39,7 +46,7 @@ export class PublishReport {
     this.#init = init
   }
 
-  /** Processes the events of one call. Rejects if they end without a summary. */
+  /** Processes the events of one call. Rejects if the stream ends without a summary. */
   async follow(events: AsyncIterable<PublishEvent>): Promise<void> {
     const before = this.#summaries
     for await (const event of events) this.process(event)
@@ -47,10 +54,10 @@ export class PublishReport {
   }
 
   /**
-   * Prints a ticket for each root. With `-q` and `-Q`, stdout has only CIDs.
+   * Prints a ticket for each published root. With `-q` or `-Q`, stdout is reserved for CIDs.
    *
-   * @param name replaces the name of each file or folder
-   * @param isNeeded whether to print the tickets to stderr if stdout can't have them
+   * @param name overrides the file or folder name stored in each ticket
+   * @param isNeeded whether to print the tickets to stderr in quiet mode instead of omitting them
    */
   async printTickets(
     publisher: TicketPublisher,
@@ -70,13 +77,17 @@ export class PublishReport {
       else {
         const what = named.name === '' ? 'it' : shown(named.name)
         context.line(`\nAnyone on your network can fetch ${what} with this ticket:\n`)
-        // A path of this machine means nothing on another one.
+        // A local path to the program would be meaningless on another machine.
         const program = /[/\\]/.test(context.io.program) ? 'dps-node' : context.io.program
         context.line(`  ${context.bold(`${program} get ${ticket}`)}\n`)
       }
     }
   }
 
+  /**
+   * Prints the summary, and returns the exit code: 3 if any entry failed or too few copies were
+   * made, otherwise 0.
+   */
   finish(): number {
     const context = this.#context
     const { root, files, sizeBytes, newBytes, failed, announced } = this.#sum
@@ -128,6 +139,10 @@ export class PublishReport {
     context.note(`only ${made} of ${count(this.#copiesWanted, 'copy', 'copies')} made`)
   }
 
+  /**
+   * Handles one publish event: updates the progress bar, prints entries and notices, or adds a
+   * summary to the totals.
+   */
   process({ event }: PublishEvent): void {
     const context = this.#context
     switch (event.case) {
@@ -177,7 +192,7 @@ export class PublishReport {
     }
   }
 
-  /** Writes the lines of a batch at once. */
+  /** Prints a batch of added entries in a single write, and records the top-level ones as roots. */
   #printAdded(added: readonly Added[]): void {
     this.added += added.length
     for (const { cid, name } of added) if (!name.includes('/')) this.roots.push({ cid, name })

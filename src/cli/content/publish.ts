@@ -1,6 +1,6 @@
 /**
- * The command `publish`. The node reads the files itself if it can. If not, this process sends their bytes. Without a node,
- * this process serves them as a temporary peer.
+ * The `publish` command. The node reads the files itself if it has access to them; otherwise this
+ * process uploads them. If there is no node, this process serves the files as a temporary peer.
  */
 
 import { toDpsError } from '../../base/index.js'
@@ -19,6 +19,10 @@ import { shown } from '../output/format.js'
 import { pinContent } from './content.js'
 import { PublishReport } from './publish-report.js'
 
+/**
+ * Runs `publish`: makes local files, folders or stdin available to other peers, and prints their
+ * CIDs and tickets.
+ */
 export const publish: CliCommand = async (context, [given], options) => {
   const paths = given as string[]
   const recursive = options.recursive === true
@@ -59,10 +63,10 @@ export const publish: CliCommand = async (context, [given], options) => {
     if (!settings.pin || settings.ttlMs > 0) {
       throw usageError('--policy keeps content without an end: leave out --ttl and --no-pin')
     }
-    // Checked before anything is stored.
+    // Check that the policy exists before storing anything.
     await connection.client.durability.showPolicy({ name: policy }, { signal: context.signal })
   }
-  // Only a running node can copy to peers. Checked before anything is stored.
+  // Only a running node can replicate to peers, so fail before storing anything.
   if (connection.offline && settings.replicate > 0) throw noNodeError(context.settings.dataDir)
   const wire: WireOptions = {
     chunkSizeBytes: settings.chunkSizeBytes,
@@ -75,7 +79,7 @@ export const publish: CliCommand = async (context, [given], options) => {
   }
   context.progress.start('publishing')
   const forceRead = options.forceRead === true
-  // Consecutive paths go into one call, so that many small files share the syncs of the disk.
+  // Batch consecutive paths into one call, so that many small files share the same fsyncs.
   let pathsRun: PathSource[] = []
   const publishRun = async () => {
     if (pathsRun.length > 0) {
@@ -117,7 +121,9 @@ export const publish: CliCommand = async (context, [given], options) => {
   return report.finish()
 }
 
-/** @throws a usage error for the arguments that a temporary peer can't follow, because it stores nothing */
+/**
+ * Throws a usage error for arguments that a temporary peer can't support because it stores nothing.
+ */
 function refuseWhatNeedsNode({ sources }: CommandContext, paths: string[], options: Options): void {
   const given = {
     'stdin ("-")': paths.includes('-'),
@@ -134,7 +140,7 @@ function refuseWhatNeedsNode({ sources }: CommandContext, paths: string[], optio
   )
 }
 
-/** Prints the tickets, or says why nobody can fetch from this node. */
+/** Prints the tickets, or explains why other peers can't fetch from this node. */
 async function printTickets(
   context: CommandContext,
   { client, offline }: Connection,
@@ -146,12 +152,13 @@ async function printTickets(
       'note: others can fetch it only while your node runs; start it with: dps-node',
     )
   if (!context.isRemote && context.settings.node.mode === 'cluster_only') return
-  // The content is published, even if the caller may not ask for the node's addresses.
+  // Publishing has succeeded, so ignore the error if the caller isn't allowed to query the node's
+  // addresses.
   const id = await client.node.id({}, { signal: context.signal }).catch(() => undefined)
   if (id !== undefined && id.addrs.length > 0) await report.printTickets(id, name)
 }
 
-/** Makes IPFS forms of what was published, and prints their CIDs. */
+/** Creates an IPFS representation of each published root, and prints its IPFS CID. */
 async function offerToIpfs(
   context: CommandContext,
   { client }: Connection,
@@ -202,11 +209,12 @@ async function publishPaths(
     )
     return
   } catch (error) {
-    // A node of version 0.2.0 can't filter folders, and answers NOT_FOUND or UNIMPLEMENTED.
+    // A version 0.2.0 node can't filter folders, and responds with NOT_FOUND or UNIMPLEMENTED.
     const needsUpload = isUnreadableForNode(error) || toDpsError(error).code === 'UNIMPLEMENTED'
     if (report.added > before || connection.offline || !needsUpload) throw error
   }
-  // The node may run in a container or as another user. This process can read the paths.
+  // The node may be running in a container or as another user, so read the files in this process
+  // and upload them.
   const { uploadPath } = await import('../namespace/upload.js')
   for (const source of sources) {
     await report.follow(uploadPath(context, client, source, { ...wire, hidden }))
@@ -214,9 +222,9 @@ async function publishPaths(
 }
 
 interface HashOnlyInit {
-  /** As given. "-" is stdin. */
+  /** The paths as the user gave them, where "-" means stdin. */
   paths: readonly string[]
-  /** The paths other than "-", in the same order. */
+  /** The resolved source of each path other than "-", in the same order. */
   sources: readonly PathSource[]
   recursive: boolean
   hidden: boolean

@@ -1,4 +1,6 @@
-/** `salvage` writes the files of a cluster from the disks of dead nodes, without any running node. */
+/**
+ * The `salvage` command, which recovers a cluster's files directly from the disks of dead nodes.
+ */
 
 import { realpath } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
@@ -9,6 +11,10 @@ import { withScratchFolder } from '../local/scratch-folder.js'
 import { EXIT_PARTLY } from '../output/errors.js'
 import { shown } from '../output/format.js'
 
+/**
+ * Runs `salvage`: reads the given directories without starting a node, and writes every recoverable
+ * file to the `--to` folder. Exits with code 3 if anything could not be recovered.
+ */
 export const salvage: CliCommand = async (context, [given], options) => {
   const directories = (given as string[]).map((path) => resolve(context.io.cwd, path))
   const out = resolve(context.io.cwd, options.to as string)

@@ -1,4 +1,7 @@
-/** `publish` as a temporary peer, which serves the files from where they are until Ctrl-C. */
+/**
+ * Implements `publish` without a node. A temporary peer serves the files in place until the user
+ * presses Ctrl-C.
+ */
 import { once } from 'node:events'
 import { toDpsError } from '../../base/index.js'
 import { parseCid, readableName } from '../../content/index.js'
@@ -18,11 +21,17 @@ export interface ServeInit {
   sources: readonly PathSource[]
   options: PublishOptions & { recursive: boolean }
   report: PublishReport
-  /** The name in the tickets. @default that of each file or folder */
+  /**
+   * The name to store in the tickets.
+   * @default that of each file or folder
+   */
   name: string | undefined
 }
 
-/** Hashes the sources, prints their tickets, and serves them until the command is interrupted. @returns the exit code */
+/**
+ * Hashes the sources, prints their tickets, and serves them until the command is interrupted.
+ * Returns the exit code.
+ */
 export async function serve(context: CommandContext, init: ServeInit): Promise<number> {
   const { sources, options, report } = init
   const { signal } = context
@@ -59,11 +68,14 @@ function warn(context: CommandContext, path: string, error: unknown): void {
   context.noteAsIs(`warning: ${name} ${what}, so it can't be fetched. Publish it again`)
 }
 
-/** Shows who is fetching. Other fetchers may send most of the bytes, so a publisher can't tell who has finished. */
+/**
+ * Reports which peers are fetching. It can't report who has finished, because a fetcher may get
+ * most of its data from other fetchers.
+ */
 class Fetchers {
   readonly #context: CommandContext
   readonly #host: Host
-  /** The connected peers that have fetched something. */
+  /** The connected peers that have fetched any data, by peer id. */
   readonly #active = new Map<string, { label: string; sentBytes: number }>()
   #peers = 0
   #sentBytes = 0

@@ -1,4 +1,4 @@
-/** `get` and `cat` as a temporary peer, for a machine on which no node runs. */
+/** Implements `get` and `cat` with a temporary peer, for machines that aren't running a node. */
 import { resolve } from 'node:path'
 import { copyOf, DpsError, RunningOperations, streamEvents, toDpsError } from '../../base/index.js'
 import { formatCid, parseCid } from '../../content/index.js'
@@ -22,12 +22,15 @@ import { type Folder, reportSaved, writeFolder } from '../local/write-folder.js'
 import { usageError } from '../output/errors.js'
 import { createTemporaryPeer } from './temporary-peer.js'
 
-/** After the save, other fetchers are served for at most this long. The publisher refers them to somebody else then. */
+/**
+ * Maximum time to keep serving other fetchers after the download is saved. After that, the
+ * publisher refers them to another peer.
+ */
 const LINGER_MS = 10_000
-/** If nothing was found for this long, the user learns that the search continues. */
+/** How long the search can go without results before the user is told that it is still running. */
 const SEARCH_NOTICE_MS = 5_000
 
-/** Saves a file or folder. @returns the exit code */
+/** Downloads a file or folder with a temporary peer, and returns the exit code. */
 export async function getAsTemporaryPeer(
   context: CommandContext,
   target: Target,
@@ -66,7 +69,7 @@ export async function getAsTemporaryPeer(
   return code
 }
 
-/** Writes a file, or a range of it, to stdout. */
+/** Fetches a file, or a byte range of it, with a temporary peer and writes it to stdout. */
 export async function catAsTemporaryPeer(
   context: CommandContext,
   target: Target,
@@ -80,7 +83,7 @@ export async function catAsTemporaryPeer(
   return 0
 }
 
-/** Starts the peer, and loads the manifest of the target. */
+/** Starts the temporary peer and loads the target's manifest. */
 async function find(context: CommandContext, { cid, names, publisher }: Target) {
   const { signal, settings } = context
   context.progress.waiting('looking for peers that have it')
@@ -109,7 +112,10 @@ async function find(context: CommandContext, { cid, names, publisher }: Target) 
   }
 }
 
-/** Explains why nobody has sent the first block. */
+/**
+ * Builds an error that explains why no peer sent the first block. Unrelated errors are returned
+ * unchanged.
+ */
 function searchError({ host }: TemporaryPeer, publisher: Target['publisher'], cause: unknown) {
   const { code, message } = toDpsError(cause)
   if (code !== 'NOT_FOUND' && code !== 'UNAVAILABLE') return cause
@@ -133,7 +139,7 @@ function searchError({ host }: TemporaryPeer, publisher: Target['publisher'], ca
 function downloaderOf(reader: TemporaryReader) {
   const running = new RunningOperations()
   const downloader = {
-    /** The bytes that earlier commands had saved. */
+    /** Number of bytes reused from earlier, interrupted downloads. */
     resumedBytes: 0,
     async download(cid, { signal, ...range }: Parameters<Downloader['download']>[1] = {}) {
       const body = streamEvents<Uint8Array>(

@@ -1,16 +1,17 @@
-/** Starts the temporary peer of a command, with the network settings of the user. */
+/** Creates a command's temporary peer from the user's network settings. */
 import { createLog } from '../../observability/index.js'
 import { TemporaryPeer, type TemporaryPeerInit } from '../../temporary/index.js'
 import type { CommandContext } from '../api/context.js'
 
-/** Returns a peer that doesn't listen yet, and stops it when the command ends. */
+/** Creates a temporary peer that isn't listening yet. It is stopped when the command finishes. */
 export async function createTemporaryPeer(
   context: CommandContext,
   init: Pick<TemporaryPeerInit, 'role' | 'onServed'>,
 ): Promise<TemporaryPeer> {
   const { settings, sources } = context
   const { network } = settings
-  // The command prints its own messages. The configured ports may be those of a node.
+  // Log only errors by default, because the command prints its own messages. Use any free port,
+  // because a node may be using the configured ones.
   const isChosen = (key: string) => ['flag', 'env'].includes(sources.get(key) ?? '')
   const level = isChosen('log.level') ? settings.log.level : 'error'
   const anyPort = (addr: string) => addr.replace(/\/(tcp|udp)\/\d+/, '/$1/0')

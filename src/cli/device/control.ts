@@ -1,10 +1,14 @@
-/** Talks to the device that runs on a data directory. */
+/** Client for the control API of the device process that runs on a data directory. */
 import { type AbortOptions, DpsError } from '../../base/index.js'
 import type { RunningNode } from '../../client/index.js'
 
 const ANSWER_MS = 10_000
 
-/** @throws UNAVAILABLE */
+/**
+ * Sends a control request to the running device process, and returns its parsed JSON response.
+ *
+ * @throws UNAVAILABLE if the request fails or gets no response within 10 seconds
+ */
 export async function askDevice(
   { url, token, pid }: RunningNode,
   route: 'GET /status' | 'POST /stop',

@@ -1,4 +1,4 @@
-/** `device invite`, `device ls` and `device rm`. */
+/** The `device invite`, `device ls` and `device rm` commands. */
 import { DpsError } from '../../base/index.js'
 import type { Device } from '../../contract/index.js'
 import { foldersText, plain } from '../access/folders.js'
@@ -16,6 +16,10 @@ interface InviteOptions {
   ttl?: number
 }
 
+/**
+ * Runs `device invite`: creates a code that lets one computer join as a device, and prints it with
+ * instructions.
+ */
 export const deviceInvite: CliCommand = async (context, _, options) => {
   const { name = '', path = [], readOnly = false, user = '', ttl = 0 } = options as InviteOptions
   const { client } = await context.running()
@@ -36,6 +40,10 @@ export const deviceInvite: CliCommand = async (context, _, options) => {
   }
 }
 
+/**
+ * Runs `device ls`: lists the devices and open device invitations, with the state of their synced
+ * folders.
+ */
 export const deviceList: CliCommand = async (context) => {
   const { client } = await context.running()
   const { devices } = await client.devices.listDevices({}, { signal: context.signal })
@@ -48,6 +56,9 @@ export const deviceList: CliCommand = async (context) => {
   }
 }
 
+/**
+ * Runs `device rm`: revokes the access of a device or an invitation, given its id or unique name.
+ */
 export const deviceRemove: CliCommand = async (context, [argument]) => {
   const given = String(argument)
   const { signal } = context

@@ -1,13 +1,17 @@
-/** Describes devices and their folders. */
+/** Formats the status of a device's synced folders. */
 import type { PairReport } from '../../contract/index.js'
 import { count, grouped, shown } from '../output/format.js'
 
+/** Converts the status of a sync pair to the object printed with `--json`. */
 export function pairJson(pair: PairReport) {
   const { path, state, files, pending, conflicts, problems, message } = pair
   return { path, state, files, pending, conflicts, problems, message }
 }
 
-/** For example `/documents: syncing, 1,204 files, 3 pending`. */
+/**
+ * Formats the status of a sync pair as one line, for example `/documents: syncing, 1,204 files, 3
+ * pending`.
+ */
 export function pairLine(pair: PairReport) {
   const { path, state, files, pending, conflicts, problems, message } = pair
   const parts = [

@@ -1,4 +1,7 @@
-/** `start` on a device: it runs no node, only what needs the cluster. */
+/**
+ * Implements `start` on a device. A device runs no node, only the client services that connect to
+ * the cluster.
+ */
 import { commandIn, raceSignal } from '../../base/index.js'
 import { packageVersion, type Settings } from '../../config/index.js'
 import type { DevicePartInit } from '../../device/index.js'
@@ -7,6 +10,10 @@ import { EXIT_INTERRUPTED, StopError, tilde } from '../output/errors.js'
 import { columns, shown } from '../output/format.js'
 import { syncOfDevice } from '../sync/background.js'
 
+/**
+ * Runs the device daemon, including sync, until it is stopped or interrupted. Returns the exit
+ * code.
+ */
 export async function startDevice(context: CommandContext, log: Settings['log']): Promise<number> {
   const { settings, signal } = context
   const { dataDir, network } = settings
@@ -25,9 +32,9 @@ export async function startDevice(context: CommandContext, log: Settings['log'])
   try {
     if (signal.aborted) return EXIT_INTERRUPTED
     announceReady(context, device.name)
-    // `bin/load.cjs` then keeps the compiled code for the next start.
+    // This event makes `bin/load.cjs` cache the compiled code for the next start.
     process.emit('dps-node-ready' as 'exit', 0)
-    // A signal is the normal end.
+    // A signal is the normal way to stop the daemon, so it isn't an error.
     await raceSignal(device.stopped, signal).catch(() => {})
     return 0
   } finally {

@@ -1,15 +1,18 @@
-/** `status` on a device. */
+/** Implements `status` on a device. */
 import type { DeviceStatus } from '../../device/index.js'
 import type { CommandContext } from '../api/context.js'
 import { humanTime, shown } from '../output/format.js'
 import { showPairs } from '../sync/rows.js'
 import { askDevice } from './control.js'
 
-/** The exit code is 0 also if the device is offline, and 12 if it was removed. */
+/**
+ * Prints the device's connection state and synced folders. Returns exit code 0 even if the device
+ * is offline, and 12 if it has been removed from the cluster.
+ */
 export async function deviceStatus(context: CommandContext): Promise<number> {
   const { signal } = context
   const found = await context.findNode()
-  // The states in the device's answer are then up to date.
+  // Make the daemon refresh its sync states first, so that its status response is up to date.
   if (found && context.json) {
     const { pairFilesOf } = await import('../sync/select.js')
     const { askDaemon } = await import('../sync/status.js')
@@ -19,7 +22,7 @@ export async function deviceStatus(context: CommandContext): Promise<number> {
     found?.isDevice === true
       ? ((await askDevice(found, 'GET /status', { signal })) as DeviceStatus)
       : undefined
-  // A device that is offline tries again only now and then, so this command tries for itself.
+  // An offline daemon retries only occasionally, so try to connect from this command instead.
   const link = running?.node ? running : await linkStatus(context)
   const { name, id, clusterId, node, relay, hasQuorum, error } = link
   const { uptimeMs = null, pairs = [] } = running ?? {}

@@ -1,11 +1,14 @@
-/** Lets `get` write a folder while the node is still fetching it. Both visit the entries in the same order. */
+/**
+ * Lets `get` write a folder while the node is still fetching it. This works because both visit the
+ * entries in the same order.
+ */
 import type { Folder, FolderEntry } from './write-folder.js'
 
-/** How far the node has got with fetching a folder. */
+/** Tracks the node's progress in fetching a folder, so that the writer can wait for each entry. */
 export class FolderArrival {
-  /** True until the fetch has ended. */
+  /** True until the fetch finishes or fails. */
   isRunning = true
-  /** True if the fetch has ended because a part of the folder is unavailable. */
+  /** True if the fetch stopped because part of the folder is unavailable. */
   isIncomplete = false
   #storedBytes = 0
   #failure: { error: unknown } | undefined
@@ -15,13 +18,21 @@ export class FolderArrival {
     this.#onEnd = resolve
   })
 
-  /** @param storedBytes the size of the first files, which the node has completely */
+  /**
+   * Records the progress of the fetch, and wakes the writer.
+   *
+   * @param storedBytes the total size of the leading files that the node has stored completely
+   */
   advance(storedBytes: number): void {
     this.#storedBytes = Math.max(this.#storedBytes, storedBytes)
     this.#onChange()
   }
 
-  /** @param failure ends the writing too */
+  /**
+   * Marks the fetch as finished.
+   *
+   * @param failure the error of a failed fetch, which also aborts the writing
+   */
   end(failure?: { error: unknown }): void {
     this.isRunning = false
     this.#failure = failure
@@ -29,19 +40,21 @@ export class FolderArrival {
     this.#onEnd()
   }
 
+  /** Whether the fetch has finished with an error. */
   get hasFailed(): boolean {
     return this.#failure !== undefined
   }
 
-  /** Resolves when the fetch has ended. @throws its failure */
+  /** Waits for the fetch to finish, and rethrows its error if it failed. */
   async completed(): Promise<void> {
     await this.#ended
     if (this.#failure !== undefined) throw this.#failure.error
   }
 
   /**
-   * Returns a folder that holds each entry back until it has arrived. Reading it earlier would download it a second
-   * time. Its listing ends only when the fetch has, and throws the failure of the fetch.
+   * Wraps a folder so that each entry is yielded only after it has arrived, because reading it
+   * earlier would download it twice. The listing of the root ends only when the fetch does, and
+   * rethrows the fetch's error.
    */
   of(folder: Folder, offset = 0, isRoot = true): Folder {
     const offsets = new WeakMap<FolderEntry, number>()
@@ -62,7 +75,10 @@ export class FolderArrival {
     }
   }
 
-  /** The listing of a wide folder runs ahead of the fetch, and doesn't wait for an outage as that does. So it is repeated. */
+  /**
+   * Lists a folder, and retries after the fetch has finished if the listing fails. The listing of a
+   * large folder runs ahead of the fetch and, unlike the fetch, doesn't wait out an outage.
+   */
   async *#listing(folder: Folder): AsyncGenerator<FolderEntry> {
     const wasRunning = this.isRunning
     let listed = 0
@@ -78,7 +94,7 @@ export class FolderArrival {
     }
   }
 
-  /** Calls must not overlap. */
+  /** Waits until the fetch has passed `offset` or has finished. Calls must not overlap. */
   async #passed(offset: number): Promise<void> {
     while (this.isRunning && this.#storedBytes <= offset) {
       await new Promise<void>((resolve) => {

@@ -1,4 +1,4 @@
-/** Gets the bytes of files from a node, and writes them to new local files. */
+/** Downloads file data from a node and writes it to new local files. */
 
 import { writeFileSync } from 'node:fs'
 import { chmod, type FileHandle, lstat, open } from 'node:fs/promises'
@@ -21,12 +21,21 @@ export interface WriteFileInit {
 
 const ANY_FILE_MODE = 0o666
 
-/** @param hasAttributes true if the caller sets mode and time next */
+/**
+ * Creates a new file for writing, and fails if it already exists.
+ *
+ * @param hasAttributes true if the caller will set the mode and modification time afterwards
+ */
 function createFile(path: string, hasAttributes: boolean): Promise<FileHandle> {
   return open(localPath(path), 'wx', hasAttributes ? NEW_FILE_MODE : ANY_FILE_MODE)
 }
 
-/** Saves one file. After a cut, its part stays for the next command. @throws as {@link saveFile} and {@link download} do */
+/**
+ * Downloads one file and moves it into place. If the download is interrupted, the partial file is
+ * kept so that the next run can resume.
+ *
+ * @throws the errors of {@link saveFile} and {@link download}
+ */
 export async function writeFile(
   context: CommandContext,
   client: Downloader,
@@ -49,6 +58,7 @@ export async function writeFile(
   }
 }
 
+/** Tells the user that a partial download was kept, and how to resume it. */
 export function noteKept(context: CommandContext): void {
   context.noteAsIs(
     'note: what has arrived stays in a hidden .dps-part beside the output; repeat the command to go on',
@@ -66,20 +76,29 @@ function showBytes(context: CommandContext, totalBytes: number): (bytes: number)
 export interface DownloadInit {
   cid: string
   sizeBytes: number
-  /** Must not exist. */
+  /** The path to write to, which must not exist yet. */
   path: string
-  /** The path that the file will have when the command has ended. */
+  /** The path that the file will have once the command finishes. */
   finalPath: string
-  /** Files that may begin with the right bytes. The first one that exists is moved to `path`. */
+  /**
+   * Existing local files whose leading bytes may be reusable. The first usable one is moved to
+   * `path`.
+   */
   earlier?: readonly string[]
-  /** True if the caller sets mode and time next. */
+  /** True if the caller will set the mode and modification time afterwards. */
   hasAttributes: boolean
-  /** How long the node waits for a peer with the next bytes. @default the setting `get.timeout` */
+  /**
+   * How long the node waits for a peer that has the next bytes, in milliseconds.
+   * @default the setting `get.timeout`
+   */
   timeoutMs?: number | undefined
   onBytes(bytes: number): void
 }
 
-/** Like {@link download}, for bytes that have arrived. For a small file, threads would cost more than they save. */
+/**
+ * Writes a small file that has already been downloaded, as an alternative to {@link download}. It
+ * is synchronous because the thread pool would cost more than it saves.
+ */
 export function writeBytes(
   bytes: Uint8Array,
   { cid, sizeBytes, path, hasAttributes, onBytes }: DownloadInit,
@@ -95,10 +114,16 @@ function wrongSize(cid: string, seen: number, sizeBytes: number): DpsError {
   return new DpsError('DATA_LOSS', message, { hint: 'run it again' })
 }
 
-// HTTP delivers pieces of 64 KiB. A system call for each would cost more than copying them.
+// HTTP delivers data in 64 KiB pieces. Batching them is cheaper than making a system call for each.
 const WRITE_BYTES = 1024 * 1024
 
-/** Writes the bytes of a file to a new path. @throws DATA_LOSS if their number is wrong, or another program has changed them */
+/**
+ * Downloads a file to a new path, reusing the verified prefix of an earlier partial download if
+ * there is one.
+ *
+ * @throws DATA_LOSS if the size is wrong, or if another program modified the file during the
+ *   download
+ */
 export async function download(
   context: CommandContext,
   client: Downloader,
@@ -151,7 +176,12 @@ export async function download(
   }
 }
 
-/** Reads a written file back. A source that lists no chunks leaves only the size to compare. @throws DATA_LOSS */
+/**
+ * Reads a written file back and compares it with its chunk digests. If the source can't list
+ * chunks, only the size is checked.
+ *
+ * @throws DATA_LOSS if the file doesn't match
+ */
 async function verify(client: Downloader, { cid, sizeBytes, path }: DownloadInit): Promise<void> {
   const handle = await open(localPath(path), 'r')
   try {
@@ -171,7 +201,7 @@ async function verify(client: Downloader, { cid, sizeBytes, path }: DownloadInit
   }
 }
 
-/** Replaces the empty file at `path` with the best of the local ones, if there is any. */
+/** Replaces the empty file at `path` with the first usable file in `earlier`, if there is one. */
 async function takeOver({ path, earlier = [] }: DownloadInit, mode: number): Promise<void> {
   const to = localPath(path)
   const move = async (from: string | Buffer) => {
@@ -180,13 +210,16 @@ async function takeOver({ path, earlier = [] }: DownloadInit, mode: number): Pro
     await renamePath(from, to)
     return true
   }
-  // Another command may be faster.
+  // Ignore failures, because a concurrent command may have taken the file first.
   for (const each of earlier) if (await move(localPath(each)).catch(() => false)) break
-  // Some file systems have no permissions.
+  // Some file systems don't support permissions.
   await chmod(to, mode).catch(() => {})
 }
 
-/** The length of the beginning of a file that has the digests of these chunks. */
+/**
+ * Returns the length, in bytes, of the longest prefix of a file that matches the given chunk
+ * digests.
+ */
 export async function matchingBytes(
   handle: FileHandle,
   chunks: AsyncIterable<ChunkDigest>,
@@ -207,7 +240,10 @@ export async function matchingBytes(
   return offset
 }
 
-/** Collects pieces and writes them together. The next pieces are read while the previous ones are written. */
+/**
+ * Buffers pieces of a download and writes them in batches. The next batch is received while the
+ * previous one is being written.
+ */
 class BatchWriter {
   readonly #handle: FileHandle
   readonly #watch: WriteWatch
@@ -239,7 +275,7 @@ class BatchWriter {
     this.#offset += this.#batchBytes
     this.#batch = []
     this.#batchBytes = 0
-    // The next batch or the flush throws the error.
+    // The error is rethrown by the next batch or by `flush`.
     this.#writing.catch(() => {})
   }
 }

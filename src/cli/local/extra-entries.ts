@@ -1,19 +1,28 @@
-/** Finds the entries of a local folder that its new version doesn't have. */
+/** Finds the entries of a local folder that are absent from the version being downloaded. */
 import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { localPath, nameOfBytes } from '../../content/index.js'
 import { statOf } from '../../localfs/index.js'
 import { twinKey } from './names.js'
 
-/** The entries of one local folder. Create it before anything is written there, and pass it each name of the new version. */
+/**
+ * Tracks which existing entries of a local folder are not in its new version. Create it before
+ * writing to the folder, and call `noteWanted` for each name in the new version.
+ */
 export class ExtraEntries {
   readonly #folder: string
-  /** For each name that was not passed yet, whether it is a folder. */
+  /** The existing names not yet seen in the new version, each mapped to whether it is a folder. */
   readonly #unseen: Map<string, boolean>
-  /** The twin keys of the names that exist under another spelling. */
+  /**
+   * The twin keys of wanted names that exist locally under a different spelling (case or Unicode
+   * normalization).
+   */
   readonly #unlisted = new Set<string>()
 
-  /** A folder that can't be listed has no entries. Unfinished downloads are not entries. */
+  /**
+   * Lists a local folder's current entries, ignoring partial downloads. A folder that can't be
+   * listed is treated as empty.
+   */
   static async of(folder: string): Promise<ExtraEntries> {
     const options = { encoding: 'buffer', withFileTypes: true } as const
     const listed = await readdir(localPath(folder), options).catch(() => [])
@@ -29,14 +38,15 @@ export class ExtraEntries {
     this.#unseen = unseen
   }
 
-  /** Call it before the entry is written. */
+  /** Records that the new version contains `name`. Call this before writing the entry. */
   noteWanted(name: string): void {
     if (this.#unseen.delete(name) || this.#unseen.size === 0) return
-    // If it exists although it isn't listed, the file system knows it under another spelling.
+    // If the name exists although it wasn't listed, the file system stores it under a different
+    // spelling.
     if (exists(join(this.#folder, name))) this.#unlisted.add(twinKey(name))
   }
 
-  /** Returns the names that were not passed. That of a folder ends with a slash. */
+  /** Returns the existing names that aren't in the new version. Folder names end with a slash. */
   names(): string[] {
     return [...this.#unseen]
       .filter(([name]) => !this.#unlisted.has(twinKey(name)))

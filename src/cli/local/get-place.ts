@@ -1,4 +1,4 @@
-/** Determines where `get` writes to, and refuses to overwrite files. */
+/** Determines the local path that `get` writes to, and guards against overwriting files. */
 import { lstat, readdir, stat } from 'node:fs/promises'
 import paths, { dirname, join } from 'node:path'
 import { DpsError } from '../../base/index.js'
@@ -10,9 +10,11 @@ import { shown } from '../output/format.js'
 const NAME_BYTES_MAX = 255
 
 /**
- * If `wanted` is an existing folder, a file is written into it, as `cp` does.
+ * Returns the path at which to save a download. If `wanted` is an existing folder, a file is saved
+ * inside it, as `cp` does.
  *
- * @param name undefined if a ticket has chosen `wanted`. It may then be a symlink that leads out of the current folder
+ * @param name the file's name, or undefined if `wanted` came from a ticket. In that case `wanted`
+ *   is never entered, because it could be a symlink that points outside the current folder
  */
 export async function placeFor(
   wanted: string,
@@ -25,10 +27,11 @@ export async function placeFor(
 }
 
 /**
- * Returns the name under which a CID is saved by default.
+ * Returns the default name under which a target is saved.
  *
- * A stranger has chosen the name in a ticket, or after it. It is used only if it is a plain, visible file name, because a new `.profile`
- * or `.git` could run commands. Otherwise the CID takes its place.
+ * The name in a ticket, or in the path after it, is untrusted. It is used only if it is a plain,
+ * non-hidden file name, because a new `.profile` or `.git` could run commands. Otherwise the CID is
+ * used.
  */
 export function nameOfTarget({ cid, names, ticketName }: Target): string {
   const name = names.at(-1) ?? ticketName ?? cid
@@ -39,7 +42,11 @@ export function nameOfTarget({ cid, names, ticketName }: Target): string {
   return isPlain || ticketName === undefined ? name : cid
 }
 
-/** @throws INVALID_ARGUMENT if this system can't save anything under the name */
+/**
+ * Checks that `name` is a valid file name on this system.
+ *
+ * @throws INVALID_ARGUMENT if it isn't
+ */
 export function requireFileName(name: string): void {
   if (fileNameProblem(name) === undefined) return
   const what =
@@ -55,9 +62,11 @@ async function isFolder(path: string): Promise<boolean> {
 }
 
 /**
- * An empty folder doesn't count as something to overwrite.
+ * Checks that saving to `path` won't overwrite anything, unless `force` allows it. An empty folder
+ * may always be replaced by a folder.
  *
- * @param kind the kind of the content, if it is known already. Without it, a folder at `path` is accepted for now
+ * @param kind the kind of the download, if it is already known. If omitted, an existing folder at
+ *   `path` is accepted for now
  * @throws ALREADY_EXISTS if `get` would overwrite something
  */
 export async function refuseOverwrite(path: string, force: boolean, kind?: string): Promise<void> {
@@ -67,7 +76,7 @@ export async function refuseOverwrite(path: string, force: boolean, kind?: strin
   const target = await stat(path).catch(() => stats)
   if (!target.isFile() && !target.isDirectory() && !target.isSymbolicLink())
     throw usageError(`${path} is a device or a pipe`, 'write to standard output instead: -o -')
-  // A symbolic link to a folder is not one.
+  // A symlink to a folder doesn't count as a folder.
   const isRealFolder = stats.isDirectory()
   if (isRealFolder && kind === undefined) return
   if (isRealFolder && kind !== 'directory') {
@@ -86,8 +95,10 @@ export async function refuseOverwrite(path: string, force: boolean, kind?: strin
 }
 
 /**
- * The folder is not created, because the path may contain a typing error.
- * @throws NOT_FOUND if the parent folder of `path` doesn't exist
+ * Checks that the parent folder of `path` exists. It isn't created automatically, because the path
+ * may contain a typo.
+ *
+ * @throws NOT_FOUND if the parent folder doesn't exist
  */
 export async function requireParentFolder(path: string): Promise<void> {
   const folder = dirname(path)
@@ -98,14 +109,17 @@ export async function requireParentFolder(path: string): Promise<void> {
   })
 }
 
-/** Leaves out the current directory. */
+/**
+ * Formats a path for display: relative to `cwd` if it is inside that directory, and unchanged
+ * otherwise.
+ */
 export function displayPath(cwd: string, path: string): string {
   return pathBelow(cwd, path) || path
 }
 
 /**
- * Returns the way from a folder down to a path, which is empty for the folder itself. Undefined if the path is outside.
- * Both are absolute.
+ * Returns `path` relative to `folder`, an empty string if they are the same, or undefined if `path`
+ * is outside `folder`. Both must be absolute.
  */
 export function pathBelow(
   folder: string,
@@ -113,6 +127,6 @@ export function pathBelow(
   { relative, isAbsolute, sep } = paths,
 ): string | undefined {
   const way = relative(folder, path)
-  // On Windows, the way to another drive is absolute.
+  // On Windows, `relative` returns an absolute path if the target is on another drive.
   return way.split(sep)[0] === '..' || isAbsolute(way) ? undefined : way
 }

@@ -1,24 +1,31 @@
-/** Checks names that come from other peers, before files are created with them. */
+/**
+ * Detects collisions between file names from other peers before local files are created with them.
+ */
 import { lstatSync, readdirSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { DpsError } from '../../base/index.js'
 import { localPath, nameOfBytes } from '../../content/index.js'
 
+/**
+ * The reason reported for an entry whose name collides with another one on the local file system.
+ */
 export const NAME_TAKEN = "this file system doesn't tell its name from that of another entry"
 
 /**
- * Finds twins: names that differ only in case or Unicode normalization. The usual file systems of Windows and macOS
- * take them for one name.
+ * Detects collisions between twins, which are names that differ only in case or Unicode
+ * normalization. The default file systems of Windows and macOS treat twins as the same name.
  */
 export class WrittenNames {
-  /** Names by a key that is equal for twins. */
+  /** The names written so far, indexed by a key that twins share. */
   readonly #names = new Map<string, string>()
 
   /**
-   * Notes that an entry is written now. Synchronous, so that no other entry comes between this and a rename.
-   * Inode numbers can't tell twins apart: exfat-fuse 1.3.0 gives each spelling of a name its own.
+   * Records that an entry is about to be written, and checks it for a collision. This is
+   * synchronous so that no other entry can race between the check and a rename. Inode numbers can't
+   * be used to detect twins, because exfat-fuse 1.3.0 gives each spelling of a name its own.
    *
-   * @throws ALREADY_EXISTS if an entry was written whose name the file system doesn't tell from this one
+   * @throws ALREADY_EXISTS if the file system treats this name as identical to one that was already
+   *   written
    */
   claim(path: string): void {
     const folder = dirname(path)
@@ -34,7 +41,9 @@ export class WrittenNames {
   }
 }
 
-/** Equal for names or paths that are twins. */
+/**
+ * Returns a key that is equal for names or paths that differ only in case or Unicode normalization.
+ */
 export function twinKey(name: string): string {
   return name.normalize('NFD').toUpperCase()
 }

@@ -1,4 +1,7 @@
-/** The unfinished files and folders of `get`. They stay after a cut or a crash, and the next `get` takes over their bytes. */
+/**
+ * Manages the partial files and folders (`.dps-part`) of `get`. They survive a lost connection or a
+ * crash, and the next `get` reuses their data.
+ */
 import { createHash, randomBytes } from 'node:crypto'
 import type { Stats } from 'node:fs'
 import { lstat, readdir, rename, rm } from 'node:fs/promises'
@@ -7,7 +10,10 @@ import { DAY_MS, isAlive } from '../../base/index.js'
 import { localPath } from '../../content/index.js'
 import { temporaryBeside } from '../../localfs/index.js'
 
-/** The end of a name has hashes of the target and of the source, the process, and a random text. */
+/**
+ * Matches the name of a partial download, which ends with hashes of the target and the source, a
+ * process id and a random suffix.
+ */
 const NAME = /^\..*\.(\w{12})-(\w{8})-(\d+)-\w{4}\.dps-part$/s
 const KEPT_MS = 7 * DAY_MS
 
@@ -17,15 +23,19 @@ interface Leftover {
   sourceTag: string
 }
 
-/** For one command. It lists each folder only once. */
+/**
+ * Creates and finds the partial downloads of one command. Each folder is scanned for leftovers only
+ * once.
+ */
 export class DownloadParts {
   readonly #folders = new Map<string, Promise<Leftover[]>>()
 
   /**
-   * Returns a new path beside `target`, and the parts that ended commands have left for the same target and source. It
-   * deletes those for another source, and all in that folder that are older than a week.
+   * Returns a new temporary path next to `target`, and claims the partial downloads that earlier
+   * commands left for the same target and source. It deletes the target's partial downloads from
+   * other sources, and any in that folder that are more than a week old.
    *
-   * @param source a CID, or the path of a folder in the drive
+   * @param source a CID, or the path of a folder on the drive
    */
   async begin(target: string, source: string): Promise<{ path: string; earlier: string[] }> {
     const folder = dirname(target)
@@ -43,8 +53,9 @@ export class DownloadParts {
         await removeParts([each.path])
         continue
       }
-      // Its command may still run, in another container or on another machine. It must fail, and not save a folder from
-      // which this one has taken files.
+      // Claim the leftover by renaming it. The command that created it may still be running in
+      // another container or on another machine, and must then fail instead of saving a folder from
+      // which we have taken files.
       const taken = newPath()
       await rename(localPath(each.path), localPath(taken)).then(
         () => earlier.push(taken),
@@ -55,7 +66,10 @@ export class DownloadParts {
   }
 }
 
-/** The paths that these names have in the parts of a folder, without those that lead through a symlink or another user's entry. */
+/**
+ * Returns the location of the relative path `names` in each partial folder that contains it. Paths
+ * that go through a symlink or another user's entry are skipped.
+ */
 export async function pathsInParts(
   roots: readonly string[],
   names: readonly string[],
@@ -70,14 +84,20 @@ export async function pathsInParts(
   return paths
 }
 
-/** Undefined for a symlink, and for an entry of another user, who could go on writing to it. */
+/**
+ * Returns the stats of a path, or undefined if it is missing, is a symlink, or belongs to another
+ * user, who could keep writing to it.
+ */
 async function ownStats(path: string): Promise<Stats | undefined> {
   const stats = await lstat(localPath(path)).catch(() => undefined)
   const isOwn = stats && !stats.isSymbolicLink() && stats.uid === (process.getuid?.() ?? stats.uid)
   return isOwn ? stats : undefined
 }
 
-/** Never rejects: what stays is deleted by a later command. */
+/**
+ * Deletes partial downloads. Errors are ignored, because a later command cleans up whatever
+ * remains.
+ */
 export async function removeParts(paths: readonly string[]): Promise<void> {
   for (const path of paths)
     await rm(localPath(path), { recursive: true, force: true }).catch(() => {})
@@ -87,7 +107,7 @@ async function leftoversIn(folder: string): Promise<Leftover[]> {
   const leftovers: Leftover[] = []
   for (const name of await readdir(localPath(folder)).catch(() => [])) {
     const [, targetTag = '', sourceTag = '', pid] = NAME.exec(name) ?? []
-    // In a container, each command may have the same process id.
+    // In containers, successive commands may all have the same process id.
     if (pid === undefined || (Number(pid) !== process.pid && isAlive(Number(pid)))) continue
     const path = join(folder, name)
     const stats = await ownStats(path)

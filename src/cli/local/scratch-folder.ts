@@ -1,4 +1,7 @@
-/** Temporary folders of `salvage` and `vault restore`. They have unencrypted names of files, and may have gigabytes. */
+/**
+ * Temporary folders for `salvage` and `vault restore`. They contain unencrypted file names, and can
+ * grow to gigabytes.
+ */
 import { createHash } from 'node:crypto'
 import { lstat, mkdir, mkdtemp, readdir, readlink, rm } from 'node:fs/promises'
 import { hostname, tmpdir } from 'node:os'
@@ -8,19 +11,25 @@ import { DownloadParts, removeParts } from './parts.js'
 
 const NAME = /^(dps-scratch-\w{8}-)(\d+)-\w{6}$/
 
-/** The beginning of the names. It differs between machines and containers, because a PID means something in only one. */
+/**
+ * Returns the name prefix for scratch folders. It is specific to the host and PID namespace,
+ * because the PID in a name is meaningless elsewhere.
+ */
 export async function scratchPrefix(): Promise<string> {
   const namespace = await readlink('/proc/self/ns/pid').catch(() => '')
   return `dps-scratch-${createHash('sha256').update(`${hostname()} ${namespace}`).digest('hex').slice(0, 8)}-`
 }
 
-/** Lends a new private folder. First it removes those that dead processes of this user have left. */
+/**
+ * Runs `use` with a new private temporary folder, and deletes the folder afterwards. It first
+ * cleans up folders left by this user's dead processes.
+ */
 export async function withScratchFolder<T>(use: (folder: string) => Promise<T>): Promise<T> {
   const prefix = await scratchPrefix()
   for (const name of await readdir(tmpdir()).catch(() => [])) {
     const [, itsPrefix, pid] = NAME.exec(name) ?? []
     if (itsPrefix !== prefix || isAlive(Number(pid))) continue
-    // Another command may be removing it too.
+    // Ignore errors, because another command may be removing the same folder.
     await removeIfOwn(join(tmpdir(), name)).catch(() => {})
   }
   const folder = await mkdtemp(join(tmpdir(), `${prefix}${process.pid}-`)).catch((cause) => {
@@ -37,8 +46,9 @@ export async function withScratchFolder<T>(use: (folder: string) => Promise<T>):
 }
 
 /**
- * Lends a private folder that stays if `use` throws or the process is killed. Like the part of a download, the next
- * command for the same source takes it over, and one for another source removes it.
+ * Runs `use` with a private temporary folder that is kept if `use` throws or the process is killed.
+ * As with a partial download, the next command for the same source reuses the folder, and a command
+ * for a different source deletes it.
  */
 export async function withKeptFolder<T>(
   source: string,

@@ -1,7 +1,11 @@
-/** Reads many small files from the node in one call, which takes a fraction of the time of single downloads. */
+/**
+ * Reads many small files from the node in one call, which is much faster than downloading them one
+ * by one.
+ */
 
-/** The limits of `ReadSmallFiles`. */
+/** Maximum size, in bytes, of a file that `ReadSmallFiles` returns. */
 export const SMALL_FILE_BYTES_MAX = 32 * 1024
+/** Maximum number of files in one `ReadSmallFiles` call. */
 export const SMALL_FILES_MAX = 64
 
 interface Batch {
@@ -9,6 +13,10 @@ interface Batch {
   contents: Promise<Uint8Array[]>
 }
 
+/**
+ * Coalesces concurrent reads of small files into batched calls. After the first failed call, it
+ * stops batching.
+ */
 export class SmallFileReader {
   readonly #readAll: (cids: string[]) => Promise<Uint8Array[]>
   #next: Batch | undefined
@@ -19,10 +27,11 @@ export class SmallFileReader {
   }
 
   /**
-   * Reads that begin in the same turn of the event loop share a call.
+   * Reads a small file. Reads that start in the same event loop iteration share one call.
    *
-   * @returns undefined if a call has failed. A download of the single file then succeeds, for example from an older
-   * node, or says what is wrong with it
+   * @returns undefined if this or an earlier call failed. The caller should then download the file
+   *   on its own, which either succeeds (for example on an older node) or reports the specific
+   *   error
    */
   async read(cid: string): Promise<Uint8Array | undefined> {
     if (this.#hasFailed) return undefined

@@ -1,11 +1,11 @@
-/** Checks the paths of this machine that a command was given, before a node is started. */
+/** Validates the local paths passed to a command, before a node is started. */
 import { lstat } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import { DpsError, toDpsError } from '../../base/index.js'
 import { usageError } from '../output/errors.js'
 
 export interface PathSource {
-  /** As given. */
+  /** The path as the user typed it. */
   given: string
   path: string
   dev: string
@@ -13,6 +13,10 @@ export interface PathSource {
   isDirectory: boolean
 }
 
+/**
+ * Resolves a local path, and returns its type, device and inode. Throws if it doesn't exist, or if
+ * it is a folder and `recursive` is false.
+ */
 export async function sourceOf(
   cwd: string,
   given: string,
@@ -38,8 +42,8 @@ export async function sourceOf(
 }
 
 /**
- * Whether the error of a node means that it can't read a file of this machine. This process may be able to, because the
- * node may run in a container or as another user.
+ * Checks whether an error means that the node can't read a local file. This process may still be
+ * able to, because the node may be running in a container or as another user.
  */
 export function isUnreadableForNode(error: unknown): boolean {
   const { code } = toDpsError(error)

@@ -1,4 +1,7 @@
-/** Compares the files that are in the way of a download with their new versions. Only their content decides. */
+/**
+ * Checks whether existing local files already match the versions being downloaded. Only their
+ * content is compared, never their timestamps.
+ */
 import { closeSync, constants, openSync, readFileSync } from 'node:fs'
 import { open } from 'node:fs/promises'
 import {
@@ -17,13 +20,17 @@ import type { Downloader } from '../api/downloaders.js'
 import { isCut } from '../api/lasting-node.js'
 import { matchingBytes } from './download.js'
 
-/** The file may have been replaced by a symlink or a pipe since it was examined. Windows has neither flag. */
+/**
+ * Open flags that guard against the file being replaced by a symlink or a pipe after it was
+ * examined. Windows supports neither flag.
+ */
 const READ_FLAGS = constants.O_RDONLY | (constants.O_NOFOLLOW ?? 0) | (constants.O_NONBLOCK ?? 0)
 const COMPARED_BYTES = 1024 * 1024
 
 /**
- * Recognises small files by their CIDs, without asking a node. A CID also depends on the chunking, which a folder
- * doesn't record, so this tries the usual ones, starting with the last that matched.
+ * Compares small local files with a CID by hashing them, without contacting a node. A CID also
+ * depends on the chunking parameters, which folders don't record, so this tries the common ones,
+ * starting with the most recent match.
  */
 export class SmallFileMatcher {
   readonly #chunkings: Chunking[] = [AUTO_CHUNKING, fastCdcChunking()]
@@ -34,7 +41,10 @@ export class SmallFileMatcher {
     }
   }
 
-  /** Returns true if the file certainly has this CID. A file that can't be read, or has an unusual chunking, doesn't match. */
+  /**
+   * Returns true if the file definitely has this CID. Returns false for a file that is unreadable
+   * or was chunked in an unusual way.
+   */
   async matches(path: string, cid: string): Promise<boolean> {
     const bytes = readSmall(path)
     if (bytes === undefined || bytes.length > MIN_CHUNK_BYTES) return false
@@ -50,7 +60,7 @@ export class SmallFileMatcher {
   }
 }
 
-/** Whether a small file has these bytes. */
+/** Checks whether a small local file contains exactly these bytes. */
 export function hasBytes(path: string, bytes: Uint8Array): boolean {
   return readSmall(path)?.equals(bytes) === true
 }
@@ -69,10 +79,11 @@ function readSmall(path: string): Buffer | undefined {
 }
 
 /**
- * Compares a file with the digests of a content's chunks, which works for every chunking.
+ * Checks whether a local file matches the chunk digests of a CID. This works with any chunking.
  *
- * @returns undefined if the source lists no chunks, or the comparison has failed
- * @throws if the connection to the node is lost for good
+ * @returns undefined if the source can't list the chunks, or if the comparison could not be
+ *   completed
+ * @throws if the connection to the node is permanently lost
  */
 export async function hasChunksOf(
   path: string,
@@ -97,7 +108,7 @@ export async function hasChunksOf(
   }
 }
 
-/** Returns whether two files have the same bytes, and false if one can't be read. */
+/** Checks whether two files have identical content. Returns false if either one can't be read. */
 export async function haveSameBytes(a: string, b: string): Promise<boolean> {
   const files = await Promise.allSettled([a, b].map((path) => open(localPath(path), READ_FLAGS)))
   const opened = files.flatMap((file) => (file.status === 'fulfilled' ? file.value : []))

@@ -1,7 +1,24 @@
 /**
- * Writes a folder from the node to a path. An entry that can't be read or written is left out, and the others are saved.
- * Symlinks come last, and only those that stay inside the folder. In an existing folder, only the entries that differ
- * are written, and nothing is deleted.
+ * Writes a downloaded folder to the local file system, for `get`. The source can be a node, a
+ * temporary peer or IPFS.
+ *
+ * A new folder is built under a temporary name and renamed into place at the end, so it never
+ * appears half-written. With `--force`, an existing folder is merged instead: only files whose
+ * content differs are written, each under a temporary name first, and nothing is deleted. A merge
+ * doesn't add or replace entries while the node is still fetching the folder, so that a failed
+ * fetch doesn't leave a mix of two versions.
+ *
+ * An entry that can't be read or written is skipped and reported, and the rest are saved. Only
+ * errors that affect every entry abort the command, such as a lost connection, a full disk or too
+ * many entries. After a lost connection or a full disk, the partial folder is kept if it has large
+ * files, so that the next run can verify and reuse their data.
+ *
+ * The folder may come from an untrusted peer. Every name is validated, and names that collide on
+ * the local file system are rejected. Symlinks are created last, so that nothing is written through
+ * them, and only if they stay inside the folder.
+ *
+ * Downloading a file is dominated by round trips, so several files are downloaded concurrently, and
+ * small files are read in batches.
  */
 
 import type { Stats } from 'node:fs'
@@ -39,12 +56,12 @@ import { DownloadParts, pathsInParts, removeParts } from './parts.js'
 import { SMALL_FILE_BYTES_MAX, SMALL_FILES_MAX, SmallFileReader } from './small-files.js'
 import { hasBytes, hasChunksOf, haveSameBytes, SmallFileMatcher } from './unchanged.js'
 
-/** A folder that can be read, entry by entry. */
+/** A source folder whose entries can be listed as a stream. */
 export interface Folder {
-  /** Its CID or path. */
+  /** The folder's CID, or its path on the drive. */
   source: string
   entries(): AsyncIterable<FolderEntry>
-  /** Returns the folder of one of the entries. */
+  /** Returns the subfolder for one of this folder's entries. */
   folder(entry: FolderEntry): Folder
   attributes?: FileAttributes
 }
@@ -52,20 +69,23 @@ export interface Folder {
 export interface FolderEntry {
   name: string
   kind: string
-  /** The CID of a file, or of a folder that is a content. */
+  /** The CID of a file, or of a folder that is addressed by CID. */
   cid: string
   sizeBytes: number
   target: string
   attributes?: FileAttributes
-  /** Whether the node knows that too few holders of the file are online. */
+  /** Checks whether the node knows that too few of the file's holders are online to read it. */
   isUnavailable?(): Promise<boolean>
-  /** Rejects if the node knows that the file is gone. */
+  /** Rejects if the node knows that the file's data no longer exists. */
   check?(): Promise<void>
-  /** The source of this file's bytes. @default that of the folder */
+  /**
+   * The downloader to use for this file.
+   * @default that of the folder
+   */
   from?: Downloader | undefined
 }
 
-/** Returns the folder with this CID. */
+/** Returns a {@link Folder} that lists the folder with the given CID through the node. */
 export function contentFolder(context: CommandContext, node: LastingNode, cid: string): Folder {
   const { settings, signal } = context
   const request = { cid, timeoutMs: settings.get.timeoutMs }
@@ -84,7 +104,10 @@ export function contentFolder(context: CommandContext, node: LastingNode, cid: s
   }
 }
 
-/** After a cut, it lists the folder again, without the names that it has had. */
+/**
+ * Lists a folder's entries. After a lost connection, it restarts the listing and skips the names
+ * already yielded.
+ */
 export function lastingEntries(
   node: LastingNode,
   list: (client: ApiClient) => AsyncIterable<FolderEntry>,
@@ -104,63 +127,81 @@ export interface WriteFolderInit {
   folder: Folder
   sizeBytes: number
   path: string
-  /** Merges into an existing folder and overwrites the files whose content differs. */
+  /** Whether to merge into an existing folder, overwriting the files whose content differs. */
   force: boolean
-  /** Limits a folder that a stranger has made. */
+  /**
+   * Maximum number of entries to write, as protection against a huge folder from an untrusted peer.
+   */
   maxEntries?: number
-  /** The fetch of the folder, which may still be running. Until it ends, it shows the progress. */
+  /**
+   * The node's fetch of the folder, which may still be running. The fetch drives the progress bar
+   * until it finishes.
+   */
   arrival?: RunningFetch
 }
 
 interface RunningFetch {
   readonly isRunning: boolean
-  /** True if it has ended because a part of the folder is unavailable. */
+  /** True if the fetch stopped because part of the folder is unavailable. */
   readonly isIncomplete: boolean
   readonly hasFailed: boolean
-  /** Resolves when it has ended. @throws its failure */
+  /** Waits for the fetch to finish, and rethrows its error if it failed. */
   completed(): Promise<void>
 }
 
 export interface WrittenFolder {
-  /** The size of the files that were saved. */
+  /** Total size, in bytes, of the files that were saved. */
   sizeBytes: number
   leftOut: LeftOutEntry[]
-  /** Set if the folder existed before. */
+  /** Details of the merge. Set only if the folder already existed. */
   merged?: {
-    /** Number of files that had the right content already. Their size is a part of `sizeBytes`. */
+    /**
+     * Number of files that already had the right content. Their size is included in `sizeBytes`.
+     */
     unchangedFiles: number
-    /** The local entries that the new version doesn't have, relative to the folder. Folders end with a slash, and stand for all they contain. */
+    /**
+     * Relative paths of the local entries that aren't in the new version. A folder ends with a
+     * slash, and its contents aren't listed separately.
+     */
     extra: string[]
   }
 }
 
 interface LeftOutEntry {
-  /** Below the folder. */
+  /** The entry's path, relative to the folder. */
   path: string
   reason: string
-  /** True if reading or writing has failed, so another attempt may succeed. */
+  /** True if a read or write failed, in which case a retry may succeed. */
   hasFailed: boolean
 }
 
-// Files mostly wait for round trips, so several are downloaded at once. Few, to spare the disk.
+// Downloads mostly wait for round trips, so several run concurrently. The number is small to limit
+// the load on the disk.
 const DOWNLOADS_AT_ONCE = 8
 /** Maximum number of extra local entries that the text output lists. */
 const EXTRA_SHOWN_MAX = 20
-/** Enough to ask for the next small files while others are written. */
+/**
+ * Maximum number of files in progress. It is large enough to request the next batch of small files
+ * while others are being written.
+ */
 const FILES_AT_ONCE = 3 * SMALL_FILES_MAX
 
 /**
- * Only the first missing file gets the whole timeout. Otherwise a thousand lost files would take an hour. Later ones get the
- * first time if the node knows that they are unavailable, and the second if it can't know.
+ * Shortened timeouts that apply once a file has turned out to be missing. Only the first missing
+ * file gets the full timeout, because a thousand lost files would otherwise take an hour. The first
+ * value applies if the node knows that a file is unavailable, and the second if it has no way of
+ * knowing.
  */
 const UNAVAILABLE_TIMEOUT_MS = 100
 const UNKNOWN_TIMEOUT_MS = 5_000
 
 /**
- * A new folder appears when everything that could be saved is in it.
+ * Downloads a folder to `path`. A new folder appears only when everything that could be saved is in
+ * it.
  *
- * @throws if the folder itself can't be listed or created, or has too many entries. Then no new folder is left. After a
- * cut, its part stays for the next command
+ * @throws if the folder itself can't be listed or created, or has too many entries. No new folder
+ *   is left behind, except that a partial download is kept after a lost connection so that the next
+ *   run can resume
  */
 export async function writeFolder(
   context: CommandContext,
@@ -194,9 +235,9 @@ export async function writeFolder(
 }
 
 /**
- * Prints the entries that were left out, and what was saved.
+ * Prints the entries that were skipped, and a summary of what was saved.
  *
- * @param summary the other fields of the last line of `--json`
+ * @param summary additional fields for the final line of `--json` output
  * @returns the exit code
  */
 export function reportSaved(
@@ -239,15 +280,18 @@ interface FolderWriterInit
   root: string
   merge: boolean
   parts: DownloadParts
-  /** The roots that earlier commands have left. */
+  /** The partial folders left by earlier runs. */
   earlier: readonly string[]
 }
 
 class FolderWriter {
   readonly written: WrittenFolder = { sizeBytes: 0, leftOut: [] }
-  /** Whether it has begun a file whose bytes a later command could use. Small ones cost less to fetch than to verify. */
+  /**
+   * Whether a file has been started that is worth resuming later. Small files are cheaper to
+   * download again than to verify.
+   */
   hasLargeFiles = false
-  /** The path that the folder will have in the end. */
+  /** The path that the folder will have once it is complete. */
   readonly #finalPath: string
   readonly #parts: DownloadParts
   readonly #earlier: readonly string[]
@@ -286,14 +330,16 @@ class FolderWriter {
     this.#arrival = init.arrival
   }
 
-  /** Whether this command has already waited in vain for a part of the folder. */
+  /** Whether this command has already timed out waiting for some part of the folder. */
   get #hasWaited(): boolean {
     return this.#hasMissed || this.#arrival?.isIncomplete === true
   }
 
   /**
-   * @param names the path from the root; the folder itself exists
-   * @param isNew false for a folder that existed before, which keeps its attributes
+   * Writes the entries of a folder recursively. Files may still be in progress when it returns.
+   *
+   * @param names the path from the root to the folder, which must already exist
+   * @param isNew false for a pre-existing folder, which keeps its attributes
    */
   async folder(folder: Folder, names: readonly string[], isNew: boolean): Promise<void> {
     const extra = isNew ? undefined : await ExtraEntries.of(this.#local.pathOf(names))
@@ -323,7 +369,7 @@ class FolderWriter {
     }
   }
 
-  /** Waits for the files, then makes the symlinks. */
+  /** Waits for all files to be written, and then creates the symlinks. */
   async finish(): Promise<void> {
     await Promise.all(this.#running)
     if (this.#failure !== undefined) throw this.#failure.error
@@ -334,14 +380,14 @@ class FolderWriter {
     this.written.merged?.extra.sort()
   }
 
-  /** Starts no further files, and waits for those in progress. */
+  /** Stops starting new files, and waits for the ones in progress. */
   async abandon(): Promise<void> {
     this.#failure ??= { error: new DpsError('CANCELLED', 'abandoned') }
     await Promise.allSettled(this.#running)
     await this.#local.abandon()
   }
 
-  /** @returns whether the folder is new */
+  /** Creates a local folder if it doesn't exist, and returns whether it was created. */
   async makeFolder(
     names: readonly string[],
     attributes: FileAttributes | undefined,
@@ -349,7 +395,7 @@ class FolderWriter {
     if (this.#merge) this.#merged.claim(this.#local.pathOf(names))
     if (this.#merge && !statOf(this.#local.pathOf(names))) await this.#arrival?.completed()
     const isNew = await this.#local.makeFolder(names, { isPrivate: attributes !== undefined })
-    // In a new folder, only a twin of this name can be there.
+    // Inside a new folder, an existing entry can only be a name collision.
     if (!isNew && !this.#merge) throw new DpsError('ALREADY_EXISTS', NAME_TAKEN)
     return isNew
   }
@@ -382,10 +428,12 @@ class FolderWriter {
     if (existing?.isDirectory()) throw inTheWay()
     const old = existing && mayKeep(existing, sizeBytes, attributes) ? existing : undefined
     const isSame = old !== undefined && (await this.#hasContent(path, entry))
-    // An existing folder must not become a mix of two versions because the fetch fails later.
+    // Wait for the fetch, so that a later failure doesn't leave an existing folder with a mix of
+    // two versions.
     if (this.#merge && !isSame) await this.#arrival?.completed()
     const isKept = sizeBytes > SMALL_FILE_BYTES_MAX && this.#client.chunks !== undefined
-    // Files of a new folder need no temporary names, because the folder has one until it is complete.
+    // Files in a new folder don't need temporary names, because the folder itself has one until it
+    // is complete.
     const part = this.#merge && isKept ? await this.#parts.begin(path, cid) : undefined
     if (isSame && (await this.#keep(entry, names, old))) {
       onBytes(sizeBytes)
@@ -409,7 +457,7 @@ class FolderWriter {
       }
       if (bytes !== undefined) writeBytes(bytes, init)
       else await this.#downloads.run(() => this.#download(entry, init))
-      // Some sources can only be compared by their bytes.
+      // With some sources, the only way to compare is to download the file first.
       const isCopy =
         old !== undefined &&
         isSame === undefined &&
@@ -422,7 +470,7 @@ class FolderWriter {
         beforeRename: () => this.#merged.claim(path),
       })
     } catch (error) {
-      // If the name was taken, the file belongs to another entry.
+      // Don't delete the file after a name collision, because it belongs to another entry.
       const isOwn = this.#merge || !isNameTaken(error)
       if (isOwn && !(isKept && isCut(error))) await rm(localPath(place)).catch(() => {})
       throw error
@@ -430,20 +478,23 @@ class FolderWriter {
     await this.#endFile(entry, earlier)
   }
 
-  /** Whether the local file, which has the size of the entry, also has its content. Undefined if only a download can tell. */
+  /**
+   * Checks whether a local file of the same size as `entry` also has the same content. Returns
+   * undefined if that can't be determined without downloading it.
+   */
   async #hasContent(path: string, entry: FolderEntry): Promise<boolean | undefined> {
     const isSmall = entry.sizeBytes <= MIN_CHUNK_BYTES
     if (isSmall && (await this.#smallMatcher.matches(path, entry.cid))) return true
-    // Downloading small files together costs less than listing the chunks of each.
+    // Downloading small files in a batch is cheaper than listing the chunks of each one.
     if (entry.sizeBytes <= SMALL_FILE_BYTES_MAX) return undefined
     return this.#downloads.run(() => hasChunksOf(path, entry.from ?? this.#client, entry))
   }
 
   /**
-   * Leaves a file in place whose content is right.
+   * Keeps an existing file that already has the right content.
    *
-   * @param compared its stats from before the comparison
-   * @returns false if another program has changed it since then
+   * @param compared the file's stats from before the comparison
+   * @returns false if another program has modified the file since then
    */
   async #keep(entry: FolderEntry, names: readonly string[], compared: Stats): Promise<boolean> {
     const path = this.#local.pathOf(names)
@@ -455,7 +506,7 @@ class FolderWriter {
     return true
   }
 
-  /** @param parts unfinished downloads of the file, which are no longer needed */
+  /** Counts a file as saved, and deletes its obsolete partial downloads (`parts`). */
   async #endFile({ sizeBytes }: FolderEntry, parts: readonly string[]): Promise<void> {
     if (parts.length > 0) await removeParts(parts)
     this.#files++
@@ -493,17 +544,21 @@ class FolderWriter {
     if (reason !== undefined) this.#refuse(link.path, reason)
   }
 
-  /** Leaves an entry out. @throws if the whole command must end */
+  /**
+   * Records an entry as skipped because of an error. Rethrows errors that must abort the whole
+   * command.
+   */
   #fail(names: readonly string[], error: unknown): void {
     this.#context.signal.throwIfAborted()
     if (this.#failure !== undefined) throw this.#failure.error
     const { code, message } = toDpsError(error)
     if (isCut(error) || isDiskFull(error) || this.#arrival?.hasFailed) throw error
-    // The folder itself is invalid or too large, not one of its files.
+    // These codes mean that the folder as a whole is invalid or too large, rather than one of its
+    // files.
     if (!isLocal(error) && (code === 'INVALID_ARGUMENT' || code === 'RESOURCE_EXHAUSTED'))
       throw error
     if (isNameTaken(error)) this.#refuse(names, NAME_TAKEN)
-    // Node.js adds the call and the temporary path behind a comma.
+    // Node.js appends the system call and the temporary path after a comma, so cut that off.
     else
       this.#refuse(
         names,
@@ -529,7 +584,7 @@ function isNameTaken(error: unknown): boolean {
   return isLocal(error) && error.code === 'EEXIST'
 }
 
-/** Whether the node has answered that it can't get the bytes. */
+/** Checks whether an error is the node reporting that it can't get the data. */
 export function isMissing(error: unknown): boolean {
   const codes = ['NOT_FOUND', 'DATA_LOSS', 'UNAVAILABLE', 'DEADLINE_EXCEEDED']
   return !isLocal(error) && codes.includes(toDpsError(error).code)

@@ -1,4 +1,25 @@
-/** Writes the files of a cluster that doesn't run into a folder, for `salvage` and `vault restore`. */
+/**
+ * Restores the files of a cluster that isn't running into a local folder, for `salvage` and
+ * `vault restore`.
+ *
+ * The writer first walks the tree, creates the folders and adds each file to a read plan. It then
+ * writes the chunks in the order in which the source stores them, not file by file. A large restore
+ * takes several such rounds. Bookkeeping that grows with the number of entries is kept in the
+ * source's scratch tables instead of in memory.
+ *
+ * A restore never replaces an existing file. A file is written as `NAME.dps-incomplete`, and gets
+ * its real name only after it has been synced to disk. A file that already exists is compared byte
+ * for byte, and reported as skipped if it differs. An interrupted restore can therefore be run
+ * again, and doesn't re-read chunks that were already written. A file with missing chunks keeps its
+ * `.dps-incomplete` name.
+ *
+ * An incomplete file may be closed and reopened between chunks, so another program could modify it
+ * unnoticed. The writer tracks a stamp (inode, size and modification time) for each one, and
+ * verifies the content before the rename if the stamp has changed.
+ *
+ * Symlinks are created last, so that nothing is written through them. An error that affects a
+ * single entry skips that entry, whereas a full or failing disk aborts the restore.
+ */
 
 import { hash } from 'node:crypto'
 import {
@@ -47,55 +68,80 @@ import { count, humanBytes, shown } from '../output/format.js'
 import { displayPath } from './get-place.js'
 import { twinKey, WrittenNames } from './names.js'
 
-/** An entry, with its path in the cluster and its names below the local folder. */
+/**
+ * An entry to restore, with its path in the cluster and its path components relative to the output
+ * folder.
+ */
 interface Item {
   entry: SavedEntry
   path: string
   names: readonly string[]
-  /** Set unless its parent was made. If that can't be done, `otherNames` are used. */
+  /**
+   * Set if the entry's parent folders haven't been created yet. If they can't be created, the entry
+   * is saved under `otherNames`.
+   */
   orphan?: { otherNames?: readonly string[] } | undefined
 }
 
-/** A file that gets its bytes later. `writtenBytes` is the size that an interrupted attempt has left. */
+/**
+ * A file in the read plan, whose data is written later. `writtenBytes` is the size of the partial
+ * file left by an interrupted run.
+ */
 interface PlannedFile extends Omit<Item, 'entry'> {
   entry: Pick<SavedEntry, 'fileId' | 'sizeBytes'> & { attributes: FileAttributes }
   writtenBytes: number
-  /** The local path that it has until it is complete. */
+  /** The temporary local path of the file until it is complete. */
   unfinished: string
-  /** See {@link stampOf}. Set if that attempt has left a file. */
+  /**
+   * The stamp of the partial file left by an interrupted run, if there is one. See {@link stampOf}.
+   */
   stamp: string | undefined
 }
 
-/** The folder for buckets like `s3://photos`, which have no path below the root. */
+/**
+ * Name of the output subfolder for buckets such as `s3://photos`, which have no path under the
+ * root.
+ */
 const BUCKETS_FOLDER = 's3-buckets'
 const TURN_ENTRIES = 64
-/** A file system writes files together if they wait together. */
+/**
+ * Maximum number of concurrent file commits. The file system can flush concurrent commits together.
+ */
 const COMMITS_AT_ONCE = 64
 const FOLDERS_AT_ONCE = 1000
 const DEPTH_MAX = 99_999
 const NAME_BYTES_MAX = 255
 const UNFINISHED_FLAGS = constants.O_RDWR | (constants.O_NOFOLLOW ?? 0)
 const CREATING_FLAGS = UNFINISHED_FLAGS | constants.O_CREAT | constants.O_EXCL
-/** The stamp of a file that somebody else may have changed. No file has it. */
+/**
+ * Placeholder stamp for a file that another program may have modified. It never matches a real
+ * stamp.
+ */
 const DOUBTED = 'doubted'
 
 /**
- * It first makes the folders and a plan, and then writes the chunks in the order of their source. A file gets its name
- * when all of it is on the disk. It never replaces a file, and can be repeated: written chunks are not read again.
+ * Restores saved files into a local folder. It creates the folders and a read plan first, and then
+ * writes the chunks in source order. A file gets its final name once all of it is on disk. Existing
+ * files are never replaced, and a repeated run doesn't re-read chunks that were already written.
  */
 export class SavedFilesWriter {
   readonly #context: CommandContext
   readonly #source: SavedFiles
   readonly #out: string
   readonly #links: ScratchTable<Item>
-  /** The deepest first. */
+  /** The folders whose attributes are set at the end, deepest first. */
   readonly #folders: ScratchTable<{
     names: readonly string[]
     attributes?: FileAttributes | undefined
   }>
-  /** By `twinKey`. `round` is that of the plan that writes the file. */
+  /**
+   * The local paths in use, indexed by `twinKey`. `round` identifies the plan that writes the file.
+   */
   readonly #claims: ScratchTable<{ path: string; round?: number }>
-  /** Entries whose names a planned file may take. The file system tells that only when the file is there. */
+  /**
+   * Entries deferred to the next round because their names may collide with a planned file. The
+   * file system reveals a collision only once that file exists.
+   */
   #postponed: ScratchTable<Item>
   #plan: ReadPlan<PlannedFile>
   #round = 0
@@ -122,10 +168,10 @@ export class SavedFilesWriter {
   }
 
   /**
-   * Each entry gets its whole path below the folder.
+   * Restores the given paths, each under its full path inside the output folder.
    *
-   * @param allowsAnyLink also makes symlinks that lead out of the folder
-   * @throws NOT_FOUND if a path doesn't exist. Then nothing was written
+   * @param allowsAnyLink whether to create symlinks that point outside the output folder
+   * @throws NOT_FOUND if a path doesn't exist, in which case nothing is written
    */
   async write(paths: readonly string[], { allowsAnyLink = false } = {}): Promise<void> {
     const tops = paths.map((path) => ({ path, entry: this.#source.stat(path) }))
@@ -145,7 +191,7 @@ export class SavedFilesWriter {
       for await (const item of items.values()) await this.#guarded(item, () => this.#entry(item))
       await this.#writePlanned()
     }
-    // Links come last, so that nothing is written through them.
+    // Create symlinks last, so that nothing is written through them.
     for await (const link of this.#links.values())
       await this.#guarded(link, () => this.#link(link, allowsAnyLink))
     await this.#endFolder([])
@@ -159,9 +205,10 @@ export class SavedFilesWriter {
   }
 
   /**
-   * Files before folders: in this order a vault has packed their manifests.
+   * Restores the entries of a folder. Files come before subfolders, because a vault packs their
+   * manifests in that order.
    *
-   * @param isNew true if this attempt has made the folder
+   * @param isNew true if this run created the folder
    */
   async #children(
     { entry: { directoryId, name }, path, names }: Item,
@@ -177,7 +224,8 @@ export class SavedFilesWriter {
       const item: Item = { entry, path: own, names: [...names, entry.name] }
       if (isTop || isBucket) {
         item.names = localNames(own)
-        // A bucket may have the keys `a` and `a/b`.
+        // A bucket can contain both `a` and `a/b`, which a file system can't, so provide a fallback
+        // name.
         item.orphan = { otherNames: [...names, flatName(entry.name)] }
       }
       if (entry.kind !== 'directory') await this.#guarded(item, () => this.#entry(item, isNew))
@@ -187,7 +235,10 @@ export class SavedFilesWriter {
     for (const item of folders) await this.#guarded(item, () => this.#entry(item))
   }
 
-  /** @returns false if the entry was left out */
+  /**
+   * Runs `work` for one entry. If it fails with an error that affects only this entry, records the
+   * entry as skipped and returns false.
+   */
   async #guarded(item: Omit<Item, 'entry'>, work: () => Promise<void>): Promise<boolean> {
     const { signal } = this.#context
     try {
@@ -204,7 +255,12 @@ export class SavedFilesWriter {
     }
   }
 
-  /** @param isInNewFolder then no earlier attempt has left anything. What others put there is noticed when the file is written */
+  /**
+   * Restores one entry: creates a folder, plans or compares a file, or queues a symlink.
+   *
+   * @param isInNewFolder skips the check for leftovers of an earlier run. A file that another
+   *   program creates there is still detected when it is written
+   */
   async #entry(item: Item, isInNewFolder = false): Promise<void> {
     const { entry, names, orphan } = item
     if (orphan !== undefined) {
@@ -232,9 +288,12 @@ export class SavedFilesWriter {
   }
 
   /**
-   * @param unfinished only for a file that will be planned
-   * @returns false if the entry must wait for the files of the current plan
-   * @throws ALREADY_EXISTS if the file system doesn't tell its name from that of an earlier entry
+   * Reserves the local paths of an entry, and checks them for name collisions.
+   *
+   * @param unfinished the temporary path, for a file that is about to be added to the plan
+   * @returns false if the entry must wait until the files in the current plan have been written
+   * @throws ALREADY_EXISTS if the file system treats its name as identical to that of an earlier
+   *   entry
    */
   async #claim(own: string, unfinished: string | undefined): Promise<boolean> {
     const isPlanned = unfinished !== undefined
@@ -257,7 +316,10 @@ export class SavedFilesWriter {
     return this.#folders.push({ names, attributes }, `${DEPTH_MAX - names.length}`)
   }
 
-  /** @returns false if a parent has an impossible name, or something else is in its way */
+  /**
+   * Creates the parent folders of a path. Returns false if a parent has an invalid name, or if
+   * something other than a folder is in its place.
+   */
   async #makeParents(names: readonly string[]): Promise<boolean> {
     for (let depth = 1; depth < names.length; depth++) {
       const parent = names.slice(0, depth)
@@ -271,10 +333,15 @@ export class SavedFilesWriter {
     return true
   }
 
-  /** @param stats of the unfinished file, if it exists */
+  /**
+   * Adds a file to the read plan, reusing the data that an earlier run has written.
+   *
+   * @param stats the stats of the partial file, if it exists
+   */
   async #planFile(item: Item, unfinished: string, stats: Stats | undefined): Promise<void> {
     const { fileId, sizeBytes, attributes } = item.entry
-    // An attempt may have ended after it had set the final mode.
+    // An earlier run may have been interrupted after setting the final mode, which may not allow
+    // writing.
     if (stats?.isFile()) await chmod(localPath(unfinished), NEW_FILE_MODE).catch(() => {})
     const written = stats && (await open(localPath(unfinished), UNFINISHED_FLAGS))
     const file = {
@@ -307,7 +374,7 @@ export class SavedFilesWriter {
         else {
           const stamp = output.lastStamp
           const commit = this.#guarded(file, () => this.#commit(file, stamp))
-          // Its error is thrown when it has its turn.
+          // The error is thrown later, when this commit is awaited.
           commit.catch(() => {})
           if (commits.push(commit) > COMMITS_AT_ONCE) await commits.shift()
         }
@@ -323,7 +390,7 @@ export class SavedFilesWriter {
   async #commit({ entry, names, unfinished }: PlannedFile, stamp: string): Promise<void> {
     const { attributes, sizeBytes } = entry
     const stats = statOfUnfinished(unfinished)
-    // Some file systems change stamps by themselves, so the bytes decide.
+    // Some file systems change stamps on their own, so compare the content before failing.
     if (stampOf(stats) !== stamp && !(await this.#isSame(unfinished, stats, entry)))
       throw disturbed()
     const beforeRename = () => {
@@ -335,7 +402,10 @@ export class SavedFilesWriter {
     this.#writtenBytes += sizeBytes
   }
 
-  /** By its bytes, because ransomware may keep the size and the time of a file. */
+  /**
+   * Counts an existing file as restored if it has the right content, and throws otherwise. It
+   * compares bytes because ransomware can preserve a file's size and modification time.
+   */
   async #compare({ entry, names }: Item, stats: Stats): Promise<void> {
     if (!(await this.#isSame(this.#local.pathOf(names), stats, entry))) throw inTheWay()
     this.#resumedFiles++
@@ -359,7 +429,8 @@ export class SavedFilesWriter {
     missing: MissingParts,
   ): Promise<void> {
     const { missingBytes, nodes = [], reason } = missing
-    // An earlier attempt may have got bytes from another source.
+    // Delete the partial file only if it has no data. An earlier run may have recovered some from
+    // another source.
     if (missingBytes === sizeBytes && writtenBytes === 0)
       await rm(localPath(unfinished), { force: true })
     this.#showBytes(missingBytes)
@@ -393,7 +464,7 @@ export class SavedFilesWriter {
       progress.update(this.#doneBytes, this.#totalBytes, count(this.#files, 'file'))
   }
 
-  /** @returns the exit code */
+  /** Prints the incomplete and skipped entries and a summary, and returns the exit code. */
   report(): number {
     const context = this.#context
     const incomplete = this.#incomplete.length
@@ -424,17 +495,23 @@ interface OpenFile {
   number: number
   path: string
   file: number
-  /** Whether it was changed while it was closed. */
+  /** Whether the file may have been modified by another program while it was closed. */
   isDoubted: boolean
-  /** Begins after the first write, which follows the opening at once. */
+  /**
+   * Detects writes by other programs. It starts after the first write, which immediately follows
+   * the open.
+   */
   watch?: WriteWatch
 }
 
-/** Writes synchronously, which takes a fraction of the time for small files. Only the last file stays open. */
+/**
+ * Writes pieces of planned files, keeping only the most recent file open. It uses synchronous I/O,
+ * which is much faster for small files.
+ */
 class PieceWriter {
-  /** Of the file that was closed last. */
+  /** The stamp of the most recently closed file. */
   lastStamp = DOUBTED
-  /** By the numbers of the files that were closed before their end. */
+  /** The stamps of files that were closed before they were complete, indexed by file number. */
   readonly #stamps: ScratchTable<string>
   #open: OpenFile | undefined
 
@@ -443,9 +520,11 @@ class PieceWriter {
   }
 
   /**
-   * The end of a file sets its size, and closes it. Each file is created only once.
+   * Writes one piece of a file. The final piece, which has no data, sets the file's size and closes
+   * it. Each file is created only once.
    *
-   * @throws DATA_LOSS if it is gone since, EEXIST if somebody else has created it
+   * @throws DATA_LOSS if the file has disappeared since it was created, or EEXIST if another
+   *   program created it first
    */
   async write(piece: FilePiece<PlannedFile>): Promise<void> {
     const left = this.#open?.number
@@ -470,7 +549,10 @@ class PieceWriter {
     return { number, path, isDoubted, file: openSync(localPath(path), flags, NEW_FILE_MODE) }
   }
 
-  /** @returns its stamp, which is taken after the close, because that may set the time */
+  /**
+   * Closes the open file and returns its stamp. The stamp is taken after closing, because closing
+   * may update the modification time.
+   */
   #leave(sizeBytes?: number): string {
     const { path, file, watch } = this.#open!
     const isDoubted = this.#open!.isDoubted || watch?.isChanged()
@@ -499,17 +581,24 @@ async function writePiece(
     })
     return writeSparse({ writev } as Pick<FileHandle, 'writev'>, [bytes], offset)
   }
-  // Wrong bytes of an earlier attempt must be overwritten, also with zeros. A write may stop early.
+  // Overwrite any wrong bytes from an earlier run, even with zeros, so this can't be a sparse
+  // write. Loop because a write may be partial.
   for (let done = 0; done < bytes.length; )
     done += writevSync(file, [bytes.subarray(done)], offset + done)
 }
 
-/** A plan has many rows in the memory, and takes them for small. Extended attributes may be large. */
+/**
+ * Returns only the attributes that are restored. A plan keeps many rows in memory and assumes that
+ * they are small, but extended attributes can be large.
+ */
 function restoredPart({ mode, mtimeNs }: FileAttributes): FileAttributes {
   return { mode, mtimeNs }
 }
 
-/** Changes if a file is replaced or written. The inode alone would not do: a new file often gets that of a removed one. */
+/**
+ * Returns a stamp that changes when a file is replaced or written to. The inode number alone isn't
+ * enough, because new files often reuse the inodes of deleted ones.
+ */
 function stampOf({ ino, size, mtimeMs }: Stats): string {
   return `${ino} ${size} ${mtimeMs}`
 }
@@ -527,7 +616,10 @@ function disturbed(): DpsError {
   )
 }
 
-/** The slashes in a key become folders, unless that gives impossible names, as `a//b` does. */
+/**
+ * Maps a cluster path to local path components. Slashes in an S3 key become folders, unless that
+ * would produce invalid names, as in `a//b`.
+ */
 function localNames(path: string): string[] {
   const [first = '', key] = namesOfPath(path)
   const bucket = nameOfS3Bucket(first)
@@ -543,18 +635,27 @@ function flatName(key: string): string {
   return fitted(encodeURIComponent(key).replace(/^\./, '%2E'))
 }
 
-/** A file with this name is taken for that of an earlier attempt, and overwritten. So no other program may use the ending. */
+/**
+ * Returns the temporary path for an incomplete file. An existing file with this name is assumed to
+ * be from an earlier run and is overwritten, so the suffix must be one that no other program uses.
+ */
 function unfinishedPath(path: string): string {
   return join(dirname(path), fitted(basename(path), '.dps-incomplete'))
 }
 
-/** A name that is too long is replaced by its beginning and its hash. */
+/**
+ * Appends `ending` to a name. If the result would be too long for a file name, the name is replaced
+ * by its first 40 characters and its hash.
+ */
 function fitted(name: string, ending = ''): string {
   if (Buffer.byteLength(name + ending) <= NAME_BYTES_MAX) return name + ending
   return `${[...name].slice(0, 40).join('')}-${hash('sha256', name, 'hex')}${ending}`
 }
 
-/** A full or failing disk would stop all other files too. A name or size that the file system refuses would not. */
+/**
+ * Checks whether an error affects only one entry, such as a name or size that the file system
+ * rejects. A full or failing disk affects all files.
+ */
 function concernsOneEntry(error: unknown): boolean {
   const { code = '' } = error as NodeJS.ErrnoException
   return [

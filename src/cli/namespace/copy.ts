@@ -1,4 +1,4 @@
-/** The command `cp`. */
+/** The `cp` command. */
 import { DpsError, toDpsError } from '../../base/index.js'
 import type { CliCommand, Operand } from '../api/context.js'
 import { entryAt } from '../api/paths.js'
@@ -6,9 +6,13 @@ import { clusterPath } from '../api/target.js'
 import { usageError } from '../output/errors.js'
 import { count, shown } from '../output/format.js'
 
-/** A folder with millions of files needs thousands of commits. */
+/**
+ * Timeout for a copy. It is long because a folder with millions of files takes thousands of
+ * commits.
+ */
 const COPY_TIMEOUT_MS = 24 * 3600_000
 
+/** Implements `cp`: copies a file, or with `-r` a folder, to another path in the drive. */
 export const copy: CliCommand = async (context, [source, target], options) => {
   const [from, to] = [insideCluster(source), insideCluster(target)]
   const { client } = await context.node()
@@ -36,7 +40,11 @@ export const copy: CliCommand = async (context, [source, target], options) => {
   else context.line(`copied ${shown(from)} to ${shown(path)}${total}`)
 }
 
-/** The `cp` of other storage programs also uploads and downloads, so people try that. */
+/**
+ * Parses an operand of `cp` as a path in the drive. A local path is rejected with a hint to use
+ * `put` or `get`, because the `cp` command of other storage tools also uploads and downloads, and
+ * users expect the same here.
+ */
 function insideCluster(given: Operand): string {
   try {
     return clusterPath(String(given))

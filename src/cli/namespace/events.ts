@@ -1,4 +1,4 @@
-/** `events`: follows the changes of the namespace. */
+/** The `events` command, which streams changes to the namespace. */
 
 import { isPosition } from '../../client/index.js'
 import type { EntryChange } from '../../contract/index.js'
@@ -6,7 +6,10 @@ import type { CliCommand } from '../api/context.js'
 import { usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'
 
-/** Ends only with Ctrl-C, or when the node stops. */
+/**
+ * Implements `events`: prints each change to the namespace until the user presses Ctrl-C or the
+ * node stops.
+ */
 export const events: CliCommand = async (context, _args, options) => {
   const since = options.since as string | undefined
   if (since !== undefined && !isPosition(since))
@@ -32,10 +35,14 @@ export const events: CliCommand = async (context, _args, options) => {
   }
 }
 
+/**
+ * Converts a change to its `--json` form. The `from` field is omitted unless the entry was moved.
+ */
 export function changeJson({ kind, path, from, version }: EntryChange): Record<string, unknown> {
   return { event: kind, path, ...(from !== '' && { from }), version }
 }
 
+/** Formats a change as one line of text, such as `moved /a to /b`. */
 export function changeLine({ kind, path, from }: EntryChange): string {
   return from === '' ? `${kind} ${shown(path)}` : `${kind} ${shown(from)} to ${shown(path)}`
 }

@@ -1,9 +1,14 @@
-/** Leaves out of an upload what an earlier attempt has sent. */
+/** Resumes an upload by skipping the chunks that an earlier attempt already sent. */
 import { createHash } from 'node:crypto'
 import { type Chunking, cutPieces } from '../../content/index.js'
 import type { UploadPart } from '../../contract/index.js'
 
-/** Replaces the chunks that the node has kept by their indexes. @param kept see `keptChunks` */
+/**
+ * Converts a file's bytes into upload parts, replacing each chunk that the node already has with a
+ * reference to it.
+ *
+ * @param kept maps the base64 SHA-256 of each such chunk to its index, as returned by `keptChunks`
+ */
 export async function* withoutKept(
   pieces: AsyncIterable<Uint8Array>,
   kept: ReadonlyMap<string, number>,

@@ -1,12 +1,19 @@
-/** The command `find`. */
+/** The `find` command. */
 import type { CliCommand } from '../api/context.js'
 import { entryJson, label, longPrefix } from '../api/paths.js'
 import { clusterPath } from '../api/target.js'
 import { usageError } from '../output/errors.js'
 
-/** The largest limit of the API. Its default would cut the list short without a word. */
+/**
+ * The largest result limit that the API accepts. The API's default would silently truncate the
+ * results.
+ */
 const ALL = 2 ** 32 - 1
 
+/**
+ * Implements `find`: lists the entries below a folder whose paths match the given words or glob
+ * pattern.
+ */
 export const find: CliCommand = async (context, [pattern, folder = '/'], options) => {
   const text = String(pattern)
   if (text.trim() === '' || text.startsWith('/')) {
@@ -24,7 +31,7 @@ export const find: CliCommand = async (context, [pattern, folder = '/'], options
   })) {
     found += entries.length
     for (const entry of entries) {
-      // A search doesn't add up the sizes of folders.
+      // Search results don't include the total size of a folder.
       const prefix = options.long ? `${longPrefix(entry, entry.kind === 'file')}  ` : ''
       if (context.json) context.value(entryJson(entry))
       else context.line(`${prefix}${label({ ...entry, name: entry.path })}`)

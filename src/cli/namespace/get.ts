@@ -1,4 +1,4 @@
-/** `get` for paths of the namespace. */
+/** The part of `get` that downloads a folder of the drive by its path. */
 
 import type { FileAttributes } from '../../localfs/index.js'
 import type { CommandContext } from '../api/context.js'
@@ -16,6 +16,10 @@ export interface PathFolder {
   attributes: FileAttributes
 }
 
+/**
+ * Downloads a folder of the drive to a local path, prints the result and returns the exit code. S3
+ * buckets inside the folder are skipped with a note.
+ */
 export async function getFolder(
   context: CommandContext,
   node: LastingNode,

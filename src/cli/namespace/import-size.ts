@@ -1,4 +1,7 @@
-/** Compares the size of a local folder with the free space of the drive, before `put -r` or `sync add` imports it. */
+/**
+ * Compares the size of a local folder with the drive's free space before `put -r` or `sync add`
+ * imports the folder.
+ */
 import { posix } from 'node:path'
 import { toDpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
@@ -6,7 +9,10 @@ import { type FoundEntry, folderEntries } from '../../ingest/index.js'
 import type { CommandContext } from '../api/context.js'
 import { count, humanBytes } from '../output/format.js'
 
-/** A smaller import is mentioned only if it takes a large share of the free space. */
+/**
+ * Size, in bytes, above which an import is reported to the user. A smaller import is reported only
+ * if it takes a large share of the free space.
+ */
 const NOTABLE_BYTES = 2 ** 30
 const NOTABLE_SHARE = 0.5
 
@@ -16,9 +22,10 @@ export interface ImportSize {
 }
 
 /**
- * Adds up the files below a local folder. Entries that can't be read are left out.
+ * Returns the number and total size of the files below a local folder. Unreadable entries are
+ * skipped.
  *
- * @param visit gets each entry, and returns false to leave it out. It may throw
+ * @param visit called for each entry; returns false to skip the entry, or throws to abort the scan
  */
 export async function measureFolder(
   folder: string,
@@ -40,10 +47,12 @@ export async function measureFolder(
 }
 
 /**
- * Returns how many bytes of files still fit at a path of the drive, with their copies. Undefined if the node doesn't
- * know that, doesn't tell this caller, or moves files to an overflow vault when it is full.
+ * Returns how many bytes of file data still fit at a path in the drive, allowing for replication.
  *
- * @param policy empty for that of the path
+ * Returns undefined if the node doesn't know, if the caller isn't allowed to ask, or if the drive
+ * offloads files to an overflow vault when it is full.
+ *
+ * @param policy the storage policy to assume; if empty, the path's own policy is used
  */
 export async function freeBytesAt(
   client: ApiClient,
@@ -66,18 +75,18 @@ export async function freeBytesAt(
     )
     return overflows || nodes === 0 ? undefined : usableBytes
   } catch {
-    // The import itself reports what is wrong.
+    // Ignore the error, because the import itself will report it.
     signal.throwIfAborted()
     return undefined
   }
 }
 
 /**
- * Says what an import will take if it is large, and warns if it may not fit. It doesn't refuse, because files that the
- * drive already has take no more space.
+ * Prints the size of a large import, and warns if it may not fit. It never rejects the import,
+ * because files that the drive already has are deduplicated and take no additional space.
  *
- * @param init.advice ends the warning
- * @param init.quiet prints only the warning
+ * @param init.advice the text that ends the warning
+ * @param init.quiet prints only the warning, not the note about a large import
  */
 export async function noteImportSize(
   context: CommandContext,
@@ -102,7 +111,10 @@ export async function noteImportSize(
     context.note(`note: ${text}`)
 }
 
-/** Returns a text like "the folder has 1.5 GiB in 300 files, and the drive has 400 MiB free". */
+/**
+ * Describes the size of an import, for example "the folder contains 300 files (1.5 GiB), and the
+ * drive has 400 MiB free".
+ */
 export function importText({ files, sizeBytes }: ImportSize, freeBytes?: number): string {
   const free = freeBytes === undefined ? '' : `, and the drive has ${humanBytes(freeBytes)} free`
   return `the folder has ${humanBytes(sizeBytes)} in ${count(files, 'file')}${free}`

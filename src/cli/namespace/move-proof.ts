@@ -1,27 +1,37 @@
-/** Decides whether the drive holds files safely enough for `put --move` to delete their originals. */
+/**
+ * Decides whether files are stored safely enough in the drive for `put --move` to delete the
+ * originals.
+ */
 import { batches, DAY_MS, DpsError, isInVaultScope, toDpsError } from '../../base/index.js'
 import { READ_BACK_FILES_MAX } from '../../contract/index.js'
 import type { CommandContext } from '../api/context.js'
 import type { LastingNode } from '../api/lasting-node.js'
 import { runTask } from '../vault/tasks.js'
 
-/** A file of the drive. */
+/** A file in the drive, identified by its path and CID. */
 export interface StoredFile {
   path: string
   cid: string
 }
 
-/** The physical drives of a vault, as the node reports them. */
+/** The machine and physical disks that store a vault, as reported by the node. */
 type VaultLocation = { machine: string; drives: string[] }
 
 const WAYS_OUT =
   'add a second disk (`dps-node disk protect DIR`), a backup on another disk (`dps-node vault add NAME FOLDER`), or a second machine (`dps-node cluster invite`). To accept a single copy, add --force'
 
+/**
+ * Verifies that moved files have two independent copies, by reading them back from two disks, or
+ * from a disk and a vault.
+ */
 export class MoveProof {
   readonly #context: CommandContext
   readonly #node: LastingNode
   readonly #allowsOneDisk: boolean
-  /** For each proof since {@link forgetNames}: a test for the paths whose names it has also saved. */
+  /**
+   * One predicate per successful verification since {@link forgetNames}. Each returns true for the
+   * paths whose metadata that verification also covered.
+   */
   #savedNames: ((path: string) => boolean)[] = []
 
   constructor(context: CommandContext, node: LastingNode, allowsOneDisk: boolean) {
@@ -30,7 +40,12 @@ export class MoveProof {
     this.#allowsOneDisk = allowsOneDisk
   }
 
-  /** @throws FAILED_PRECONDITION if no file at this path can get a second copy, and PERMISSION_DENIED unless the caller is an admin */
+  /**
+   * Checks, before the move starts, that files at `path` can get a second copy.
+   *
+   * @throws FAILED_PRECONDITION if they can't
+   * @throws PERMISSION_DENIED if the caller is not an admin
+   */
   async checkPossible(path: string): Promise<void> {
     const call = { signal: this.#context.signal }
     await this.#node.call(({ durability }) => durability.readBackCopies({}, call))
@@ -42,7 +57,10 @@ export class MoveProof {
     )
   }
 
-  /** Returns a test for the paths whose files are worth waiting for, because another node or a vault may get them. */
+  /**
+   * Returns a predicate that is true for paths whose files can still get a second copy, on another
+   * node or in a vault, and are therefore worth waiting for.
+   */
   async possiblePaths(): Promise<(path: string) => boolean> {
     if (this.#allowsOneDisk) return () => true
     const call = { signal: this.#context.signal }
@@ -51,7 +69,10 @@ export class MoveProof {
     return (path) => members.length > 1 || vaults.some(({ covers }) => covers(path))
   }
 
-  /** Returns the files that two disks, or a disk and a vault, have just read back. With `--force`, one disk is enough. */
+  /**
+   * Returns the files that could be read back just now from two disks, or from a disk and a vault.
+   * Runs a backup first where one is needed. With `--force`, one disk is enough.
+   */
   async proven<F extends StoredFile>(files: readonly F[]): Promise<Set<F>> {
     const proven = new Set(await this.#readBack(files))
     if (proven.size > 0) this.#savedNames.push(() => true)
@@ -60,7 +81,8 @@ export class MoveProof {
       const covered = files.filter((file) => !proven.has(file) && covers(file.path))
       const verified = covered.length > 0 ? await this.#backUp(name, covered) : undefined
       if (verified === undefined) continue
-      // A folder may have been excluded before the backup began.
+      // Reload the vault's scope, because a folder may have been excluded before the backup
+      // started.
       const vault = (await this.#vaults()).find((each) => each.name === name)
       const cids = new Set(verified.cids)
       const saved = covered.filter(({ path, cid }) => cids.has(cid) && vault?.covers(path))
@@ -71,25 +93,36 @@ export class MoveProof {
     return proven
   }
 
-  /** Call it before new symlinks or folders are stored, which earlier proofs don't include. */
+  /**
+   * Resets {@link hasSavedName}. Call this before storing new symlinks or folders, because earlier
+   * verifications don't cover them.
+   */
   forgetNames(): void {
     this.#savedNames = []
   }
 
   /**
-   * Whether a symlink or a folder is on a second disk. They have no copies of their own, but the holders of a proven file
-   * have all earlier names too, and so does its backup, unless that excludes them.
+   * Checks whether a symlink or folder is recorded on a second disk.
+   *
+   * Symlinks and folders have no data that could be read back. However, the nodes that hold a
+   * verified file also have all metadata written before it, and so does the file's backup unless it
+   * excludes the path.
    */
   hasSavedName(path: string): boolean {
     return this.#allowsOneDisk || this.#savedNames.some((includes) => includes(path))
   }
 
-  /** Returns the note that is printed when the move has to wait. */
+  /** Returns the message that is shown when the move has to wait for a second copy. */
   pauseText(example: StoredFile): string {
     return `paused: ${example.path} is not yet on two physical disks, or on a disk and in a backup. The move continues by itself. Check with \`dps-node status\` that the other machines are on, and that the folder's policy makes two copies. Nodes on one disk count once. Or ${WAYS_OUT}`
   }
 
-  /** @param otherCopy where a vault has a verified copy of all these files */
+  /**
+   * Asks the node to read back the copies of these files, and returns the files that have enough
+   * intact copies.
+   *
+   * @param otherCopy the location of a vault that has a verified copy of every file
+   */
   async #readBack<F extends StoredFile>(
     files: readonly F[],
     otherCopy?: VaultLocation,
@@ -122,7 +155,10 @@ export class MoveProof {
       }))
   }
 
-  /** Backs up all changes until now, and reads these files back from the vault. Returns undefined if that has failed. */
+  /**
+   * Backs up all changes so far to a vault, and reads these files back from it. Returns the
+   * verified CIDs and the vault's location, or prints a warning and returns undefined on failure.
+   */
   async #backUp(name: string, files: readonly StoredFile[]) {
     const context = this.#context
     try {

@@ -1,6 +1,9 @@
 /**
- * Checks the folder that `put --move` is about to empty. Deleting files would damage some folders, or would spread to
- * other machines. They are recognised by their marker files, so those of other nodes and programs are found too.
+ * Checks that it is safe for `put --move` to empty a folder.
+ *
+ * Deleting files would corrupt some folders, such as data directories and vaults, and in synced
+ * folders the deletions would propagate to other machines. These folders are recognised by their
+ * marker files, so the check also finds those that belong to other nodes and programs.
  */
 import { statSync } from 'node:fs'
 import { access, constants, readdir } from 'node:fs/promises'
@@ -14,7 +17,10 @@ import { type ImportSize, measureFolder } from './import-size.js'
 const BESIDE = 'move the folders beside it one by one'
 const STOP_SYNCING = 'the deletions would reach the other computers'
 
-/** A folder is of a kind if each pattern matches one of its entries. */
+/**
+ * The kinds of folder that must not be emptied. A folder is of a given kind if every marker pattern
+ * matches one of its entries.
+ */
 const PROTECTED_FOLDERS = [
   {
     what: 'a data directory of dps-node',
@@ -36,9 +42,9 @@ const PROTECTED_FOLDERS = [
   },
 ]
 
-/** The folder whose files are moved. */
+/** The local folder whose files `put --move` imports and then deletes. */
 export class MoveSource {
-  /** Without symlinks. */
+  /** Absolute path of the folder, with symlinks resolved. */
   readonly root: string
   readonly #device: bigint
   #mountPoints = new Set(allMountPoints())
@@ -48,20 +54,24 @@ export class MoveSource {
     this.#device = statSync(root, { bigint: true }).dev
   }
 
-  /** Reads the table of mounts again. */
+  /** Reloads the system's mount table. */
   refresh(): void {
     this.#mountPoints = new Set(allMountPoints())
   }
 
-  /** Whether another file system is mounted on an entry. The move doesn't enter it. */
+  /**
+   * Checks whether an entry is the mount point of another file system. The move doesn't descend
+   * into mount points.
+   */
   isMountPoint({ path, stats }: FoundEntry): boolean {
     return this.#mountPoints.has(path) || (stats.isDirectory() && stats.dev !== this.#device)
   }
 
   /**
-   * Reads the whole tree, and returns its size.
+   * Scans the whole tree to check that it can be moved, and returns its size.
    *
-   * @throws FAILED_PRECONDITION if it is read-only, or contains or lies in a protected folder or a mount of the drive
+   * @throws FAILED_PRECONDITION if the folder is read-only, or if it contains or is inside a
+   *   protected folder or a mount of the drive
    */
   async check(signal: AbortSignal): Promise<ImportSize> {
     await access(this.root, constants.W_OK).catch(() => {
@@ -90,7 +100,11 @@ export class MoveSource {
     })
   }
 
-  /** @throws FAILED_PRECONDITION if it is a protected folder */
+  /**
+   * Checks a single folder for the markers in `PROTECTED_FOLDERS`.
+   *
+   * @throws FAILED_PRECONDITION if the folder is protected
+   */
   async checkFolder(folder: string): Promise<void> {
     const names = await readdir(localPath(folder)).catch(() => [])
     for (const { what, markers, hint } of PROTECTED_FOLDERS) {

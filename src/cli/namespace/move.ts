@@ -1,14 +1,20 @@
 /**
- * `put -r --move`, which imports a folder that is larger than the free space. It works in batches that fit.
+ * Implements `put -r --move`, which imports a folder that is larger than the free space. It works
+ * in batches that fit: each batch is uploaded and verified, and its originals are deleted to free
+ * space for the next one.
  *
- * An original is deleted only if all of these hold:
+ * Because this deletes the user's files, an original is deleted only if all of the following hold:
  *
- * 1. The drive has returned the same bytes for its path, and still has that version there.
- * 2. Two disks, or a disk and a vault, hold it: see {@link MoveProof}.
- * 3. It has not changed since it was listed, has no other hard link, and no program has it open.
+ * 1. The drive has returned identical bytes for the file's path, and still has that version there.
+ * 2. The file is stored on two disks, or on a disk and in a vault (see {@link MoveProof}). With
+ *    `--force`, one disk is enough.
+ * 3. The original has not changed since it was listed, has no other hard links, and is not open in
+ *    any program.
  *
- * The move keeps no state and never replaces an entry that the drive had. So an interrupted one is simply run again: a file
- * that the drive already has skips only the upload. Everything that can't be moved stays, and is listed.
+ * The move keeps no persistent state and never replaces an existing entry in the drive. An
+ * interrupted move can therefore simply be run again: a file that is already in the drive skips the
+ * upload, but still goes through every check. Anything that can't be moved is left in place and
+ * reported.
  */
 import { createHash } from 'node:crypto'
 import { type BigIntStats, createReadStream, lstatSync, rmdirSync, unlinkSync } from 'node:fs'
@@ -36,17 +42,27 @@ import { MoveProof } from './move-proof.js'
 import { MoveSource } from './move-source.js'
 import { uploadTree } from './put.js'
 
-/** Each batch may need a backup, so they are large. But an interruption repeats the reading of one. */
+/**
+ * Maximum size, in bytes, of one batch. Batches are large because each may require a backup, but
+ * limited because an interrupted batch has to be read again.
+ */
 const BATCH_BYTES_MAX = 8 * 2 ** 30
-/** A batch takes at most this share of the free space, which leaves the rest to other writers. */
+/**
+ * Maximum fraction of the free space that one batch may use. The rest is left for other writers.
+ */
 const BATCH_SHARE = 1 / 3
 const FILES_AT_ONCE = 8
-/** FAT keeps times in steps of two seconds. A write that comes later than this after a listing changes the time. */
+/**
+ * Resolution of FAT timestamps. A write that happens at least this long after a file was listed is
+ * guaranteed to change its mtime.
+ */
 const TIME_STEP_MS = 2000
 const PAUSE_MS = { first: 500, noted: 4000, max: 60_000 }
-/** The move ends after this many files in a row have found no space. */
+/** Number of consecutive files that may fail for lack of space before the move is aborted. */
 const FULL_FILES_MAX = 10
-/** Errors that concern one entry. The move continues with the others. */
+/**
+ * Error codes that affect only a single entry, so the move continues with the remaining entries.
+ */
 const OF_ONE_ENTRY = [
   'ABORTED',
   'ALREADY_EXISTS',
@@ -58,49 +74,54 @@ const OF_ONE_ENTRY = [
 ]
 
 export interface MoveInit {
-  /** The absolute path of the local folder. */
+  /** Absolute path of the local folder. */
   local: string
-  /** The path that it gets in the drive. */
+  /** Destination path of the folder in the drive. */
   path: string
-  /** How the files are stored. */
+  /** Storage policy and chunking options for the files. */
   storage: { policy: string; chunkSizeBytes: number; chunker: Chunker }
-  /** One disk is enough. Without a terminal, it also stands for `yes`. */
+  /** Accepts a copy on a single disk. Without a terminal, it also implies `yes`. */
   force: boolean
   yes: boolean
   quiet: boolean
 }
 
-/** A local entry, and its path in the drive. */
+/** A local entry and its destination path in the drive. */
 interface Item {
   local: string
   path: string
-  /** From the listing. */
+  /** The entry's stats at the time it was listed. */
   stats: BigIntStats
 }
 
-/** An item that the drive has, with the same bytes or target. */
+/**
+ * An item that exists in the drive with the same size or symlink target. File contents are compared
+ * in a later step.
+ */
 interface Stored extends Item {
   cid: string
   version: number
-  /** False if the drive had it before. */
+  /** True if this move created the entry, false if it was already in the drive. */
   isNew: boolean
 }
 
 interface Batch {
-  /** Files and symlinks. */
+  /** The files and symlinks in the batch. */
   items: Item[]
-  /** The folders whose entries have all been listed, children first. */
+  /** The folders that have been listed completely, with children before their parents. */
   folders: (Item & { isNew: boolean })[]
   sizeBytes: number
   bytesMax: number
 }
 
 /**
- * Asks, and then moves the contents of a local folder into the drive. The folder itself stays.
+ * Asks for confirmation, then moves the contents of a local folder into the drive. The folder
+ * itself is not removed.
  *
- * @returns the exit code, which is 3 if entries were kept
- * @throws FAILED_PRECONDITION if the folder must not be emptied, no second copy is possible, or the user doesn't agree;
- * RESOURCE_EXHAUSTED if the drive is full
+ * @returns the exit code, which is 3 if some entries were left in place
+ * @throws FAILED_PRECONDITION if the folder must not be emptied, no second copy is possible, or the
+ *   user declines
+ * @throws RESOURCE_EXHAUSTED if the drive is full
  */
 export async function moveFolder(context: CommandContext, init: MoveInit): Promise<number> {
   const { path, force, yes } = init
@@ -140,7 +161,10 @@ class FolderMove {
   #batch!: Batch
   #storedBytes = 0
   #fullFiles = 0
-  /** The result of {@link #checkSeparate}, which is repeated for each batch because a full disk may have space again. */
+  /**
+   * Cached result of {@link #checkSeparate}. It is reset for each batch, because a check that
+   * failed on a full disk may succeed once space has been freed.
+   */
   #separation: Promise<void> | undefined
 
   constructor(
@@ -175,9 +199,12 @@ class FolderMove {
     return kept > 0 ? EXIT_PARTLY : 0
   }
 
-  /** Adds the entries of a folder to the batches, and moves each batch when it is full. */
+  /**
+   * Recursively adds a folder's entries to the current batch, and moves the batch whenever it is
+   * full.
+   */
   async #list(folder: Item, isNew: boolean): Promise<void> {
-    // A long move may meet a folder that was not there when it began.
+    // Check again, because during a long move a folder may appear that the initial scan didn't see.
     await this.#source.checkFolder(folder.local)
     const listed = await this.#orKeep(folder, () => folderEntries(folder.local, this.#call))
     for await (const entry of listed ?? []) {
@@ -186,7 +213,7 @@ class FolderMove {
         continue
       }
       const { name, stats } = entry
-      // An interrupted move may have left it.
+      // Skip the probe folder, which an interrupted move may have left behind.
       if (name === PROBE_NAME) continue
       const item = { local: entry.path, path: posix.join(folder.path, name), stats }
       const obstacle = this.#obstacleOf(entry)
@@ -219,13 +246,13 @@ class FolderMove {
     return stats.nlink > 1n ? 'it has other hard links' : undefined
   }
 
-  /** @returns false if the drive already has the folder */
+  /** Creates a folder in the drive. Returns false if it already exists. */
   async #makeFolder({ path, stats }: Item): Promise<boolean> {
     if ((await this.#find(path))?.kind === 'directory') return false
     const { mode, uid, gid } = attributesOf(stats)
     let attempts = 0
     await this.#node.call(({ namespace }) =>
-      // An attempt that was cut may have made it.
+      // On a retry, the interrupted attempt may already have created the folder.
       namespace.mkdir({ path, mode, uid, gid, parents: attempts++ > 0 }, this.#call),
     )
     return true
@@ -246,7 +273,7 @@ class FolderMove {
     const { items, folders } = this.#batch
     this.#proof.forgetNames()
     let unfitting = await this.#move(items)
-    // The others have made space meanwhile.
+    // Retry the files that didn't fit, because moving the others has freed space.
     for (let before = items.length; unfitting.size > 0 && unfitting.size < before; ) {
       before = unfitting.size
       unfitting = await this.#move([...unfitting.keys()])
@@ -259,7 +286,7 @@ class FolderMove {
       this.#keep(item, `it doesn't fit: ${error.message}`)
     }
     for (const { local, path, stats, isNew } of folders) {
-      // Each new entry has changed the time of its folder.
+      // Restore the folder's mtime, which changed whenever an entry was added.
       const { mtimeNs } = attributesOf(stats)
       if (isNew)
         await this.#orKeep({ local }, () =>
@@ -273,7 +300,10 @@ class FolderMove {
     }
   }
 
-  /** @returns the files that found no space */
+  /**
+   * Uploads, verifies and deletes the given items. Returns the ones that didn't fit in the drive,
+   * each with its error.
+   */
   async #move(items: readonly Item[]): Promise<Map<Item, DpsError>> {
     const unfitting = new Map<Item, DpsError>()
     const comparesFromMs = performance.now() + TIME_STEP_MS
@@ -302,13 +332,16 @@ class FolderMove {
     return unfitting
   }
 
-  /** Puts an item, unless the drive has an entry at its path. */
+  /**
+   * Uploads an item, unless the drive already has an entry at its path. Throws if the entry in the
+   * drive differs in kind, size or symlink target.
+   */
   async #store(item: Item): Promise<Stored> {
     const found = await this.#find(item.path)
     let failure: unknown
     if (found === undefined) {
       await (item.stats.isFile() ? this.#putFile(item) : this.#putSymlink(item)).catch((error) => {
-        // An attempt that was cut may have stored it. The comparison decides.
+        // An interrupted attempt may have stored the item after all. The comparison will tell.
         if (!OF_ONE_ENTRY.includes(toDpsError(error).code)) throw error
         failure = error
       })
@@ -347,7 +380,11 @@ class FolderMove {
     await this.#node.call(({ namespace }) => namespace.symlink(link, this.#call))
   }
 
-  /** Reads a file from the drive and from the source. @throws FAILED_PRECONDITION if their bytes differ */
+  /**
+   * Reads a file from both the drive and the source folder, and compares the SHA-256 hashes.
+   *
+   * @throws FAILED_PRECONDITION if they differ
+   */
   async #compare(item: Stored): Promise<void> {
     if (!item.stats.isFile()) return
     const { path, cid, local } = item
@@ -358,7 +395,10 @@ class FolderMove {
     if (ours !== theirs) throw await this.#difference(item)
   }
 
-  /** Removes each file when its copies are proven, and waits for those that can still get them. */
+  /**
+   * Deletes each original once its copies have been verified. Waits, with exponential backoff, for
+   * files that can still get a second copy.
+   */
   async #removeWhenProven(files: readonly Stored[]): Promise<void> {
     let waiting = files
     for (let pauseMs = PAUSE_MS.first; waiting.length > 0; ) {
@@ -374,7 +414,7 @@ class FolderMove {
       })
       if (waiting.length === 0) break
       if (pauseMs === PAUSE_MS.noted) {
-        // No other copy is on its way.
+        // With `--force`, no second copy is expected, so waiting longer won't help.
         if (this.#init.force) {
           for (const file of waiting) this.#keep(file, "the drive can't read its copy back")
           break
@@ -397,7 +437,8 @@ class FolderMove {
     for (const item of this.#withoutOpen(current)) {
       this.#call.signal.throwIfAborted()
       try {
-        // Synchronous, so that a write has the least time to come between the two.
+        // The check and the unlink are synchronous, to minimise the window for a race with a
+        // writer.
         if (hasChanged(item)) throw await this.#difference(item)
         unlinkSync(localPath(item.local))
       } catch (error) {
@@ -409,10 +450,12 @@ class FolderMove {
   }
 
   /**
-   * An entry that the drive already had may be the original itself, if the source is the drive's own WebDAV or Samba share.
-   * Then a folder that is made in the source appears in the drive.
+   * Checks that the source folder is not the drive's own WebDAV or Samba share. If it were, an
+   * entry that is "already in the drive" would be the original itself. The check creates a probe
+   * folder in the source and tests whether it appears in the drive.
    *
-   * @throws FAILED_PRECONDITION in that case, and the error of `mkdir` if that can't be found out
+   * @throws FAILED_PRECONDITION if the source is the drive itself, or the error from `mkdir` if the
+   *   probe can't be created
    */
   #checkSeparate(): Promise<void> {
     const probe = async () => {
@@ -427,7 +470,12 @@ class FolderMove {
     return this.#separation
   }
 
-  /** @throws FAILED_PRECONDITION unless the drive still has this version on its disks */
+  /**
+   * Checks that the drive still has this version of the entry, on its own disks rather than only in
+   * a vault.
+   *
+   * @throws FAILED_PRECONDITION if it doesn't
+   */
   async #checkInDrive({ path, version }: Stored): Promise<void> {
     const { entry, vault } = await this.#node.call(({ namespace }) =>
       namespace.statPath({ path }, this.#call),
@@ -436,7 +484,11 @@ class FolderMove {
     if (vault !== undefined) throw obstacle(`only the vault ${vault} has ${path}`)
   }
 
-  /** Returns the entry at a path of the drive, if there is one. @throws FAILED_PRECONDITION if it is going to expire */
+  /**
+   * Returns the entry at a path in the drive, or undefined if there is none.
+   *
+   * @throws FAILED_PRECONDITION if the entry is set to expire
+   */
   async #find(path: string): Promise<PathEntry | undefined> {
     const { entry } = await this.#node
       .call(({ namespace }) => namespace.statPath({ path }, this.#call))
@@ -450,7 +502,11 @@ class FolderMove {
     })
   }
 
-  /** @throws FAILED_PRECONDITION if one of these folders, or one above them, is going to expire */
+  /**
+   * Checks that none of these folders or their ancestors is set to expire.
+   *
+   * @throws FAILED_PRECONDITION if one of them is
+   */
   async #checkNoExpiry(folders: readonly string[]): Promise<void> {
     const all = new Set(folders)
     for (const folder of all) all.add(posix.dirname(folder))
@@ -470,7 +526,7 @@ class FolderMove {
     })
   }
 
-  /** Returns the items that pass a check. The others are kept. */
+  /** Returns the items that pass a check. The others are left in place and reported. */
   async #filter(items: readonly Stored[], check: (item: Stored) => Promise<void>) {
     const passed = new Set<Stored>()
     await forEachConcurrently(FILES_AT_ONCE, items, async (item) => {
@@ -479,7 +535,10 @@ class FolderMove {
     return items.filter((item) => passed.has(item))
   }
 
-  /** Runs a step for one entry. If it fails because of that entry, the entry is kept, and this resolves to undefined. */
+  /**
+   * Runs a step for one entry. If the step fails with an error specific to that entry, the entry is
+   * left in place and reported, and the result is undefined. Other errors are rethrown.
+   */
   async #orKeep<T>(item: { local: string }, step: () => Promise<T>): Promise<T | undefined> {
     try {
       return await step()
@@ -494,8 +553,10 @@ class FolderMove {
   }
 
   /**
-   * Explains why the two sides differ. If the original has changed, the copy that this move has made goes to the trash.
-   * Otherwise it would pass for the file, and would be in the way of the next move.
+   * Returns an error that explains why the original and the drive's entry differ.
+   *
+   * If the original has changed and this move created the copy, the copy is moved to the trash.
+   * Otherwise the stale copy could be mistaken for the file, and would block the next move.
    */
   async #difference(item: Stored): Promise<DpsError> {
     const { path, version, isNew } = item
@@ -534,7 +595,10 @@ function obstacle(reason: string): DpsError {
   return new DpsError('FAILED_PRECONDITION', reason)
 }
 
-/** Whether the local entry differs from its listing. A new hard link also changes `ctime`. */
+/**
+ * Checks whether a local entry has changed since it was listed. This also detects a new hard link,
+ * which changes `ctime`.
+ */
 function hasChanged({ local, stats }: Item): boolean {
   const now = lstatSync(localPath(local), { bigint: true })
   const fields = ['dev', 'ino', 'size', 'mtimeNs', 'ctimeNs', 'nlink'] as const
@@ -549,14 +613,14 @@ function removeIfEmpty(folder: string): void {
   try {
     rmdirSync(localPath(folder))
   } catch {
-    // It has kept or new entries, or is in use.
+    // The folder still has skipped or new entries, or is in use.
   }
 }
 
 async function awaitSummary(events: AsyncIterable<PutEvent>): Promise<void> {
   let isDone = false
   for await (const { event } of events) {
-    // A file that has changed is stored all the same, and the caller notices the change.
+    // A file that changed during the upload is stored anyway. The caller detects the change.
     if (event.case === 'notice' && event.value.code !== 'CHANGED')
       throw obstacle(event.value.message)
     isDone ||= event.case === 'summary'

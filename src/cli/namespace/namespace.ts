@@ -1,4 +1,4 @@
-/** The commands `put`, `mkdir`, `mv` and `rm`, which change the namespace. */
+/** The `put`, `expire`, `mkdir`, `mv` and `rm` commands, which modify the namespace. */
 
 import { lstat } from 'node:fs/promises'
 import { basename, posix, resolve } from 'node:path'
@@ -15,9 +15,13 @@ import { EXIT_PARTLY, usageError } from '../output/errors.js'
 import { count, localDay, localMinute, shown } from '../output/format.js'
 import { PutReport } from './report.js'
 
-/** The default target of `put`. The entry keeps its name. */
+/** Default destination of `put`. The file or folder is stored there under its own name. */
 const ROOT = '/'
 
+/**
+ * Implements `put`: stores a local file or folder, stdin or a published CID at a path in the drive.
+ * The node reads local files directly if it can; otherwise this process uploads them.
+ */
 export const put: CliCommand = async (context, [source, target], options) => {
   const given = String(source)
   const path = target === undefined ? ROOT : clusterPath(String(target))
@@ -66,7 +70,8 @@ export const put: CliCommand = async (context, [source, target], options) => {
   const node = new LastingNode(context, client)
   const putPath = ({ namespace }: ApiClient) =>
     namespace.putPath({ ...request, since: node.since }, { signal })
-  // A remote node has not answered yet. An attempt that was cut may have changed the version.
+  // Don't retry on a remote node, which hasn't responded yet, or with `--if-version`, because an
+  // interrupted attempt may have changed the version.
   const isRepeated = !offline && !context.isRemote && expected.version === undefined
   if (isRepeated) await node.notePosition(path)
   try {
@@ -74,9 +79,10 @@ export const put: CliCommand = async (context, [source, target], options) => {
   } catch (error) {
     const { code, reason, message } = toDpsError(error)
     if (report.begun || reason !== 'NEEDS_UPLOAD') throw error
-    // The node runs in this process, so this process can't read more than the node.
+    // The node is running inside this process, so uploading from here would fail in the same way.
     if (offline) throw new DpsError(code, message)
-    // The node may run in a container or as another user. This process can read the path.
+    // The node can't read the path, perhaps because it runs in a container or as another user.
+    // Upload the files from this process instead.
     const { uploadTree } = await import('./put.js')
     const init = { local: at, name: basename(at), path, forceRead, ...wire }
     await uploadTree(context, client, report, init)
@@ -86,7 +92,7 @@ export const put: CliCommand = async (context, [source, target], options) => {
   return report.finish() || EXIT_PARTLY
 }
 
-/** `put -r --move`. */
+/** Implements `put -r --move`: validates the arguments and starts the move. */
 async function putAndRemove(
   context: CommandContext,
   given: string,
@@ -111,7 +117,10 @@ async function putAndRemove(
   })
 }
 
-/** The CID in an argument, unless there is a local file with this name. */
+/**
+ * Returns the CID that an argument refers to. Returns undefined if the argument is not a plain CID,
+ * or if a local file with that name exists.
+ */
 async function publishedAt({ io }: CommandContext, given: string): Promise<string | undefined> {
   try {
     const { cid, names } = await parseTarget(given)
@@ -122,10 +131,12 @@ async function publishedAt({ io }: CommandContext, given: string): Promise<strin
   }
 }
 
-/** So long, because the node may have to fetch the bytes first. */
+/**
+ * Timeout for giving a CID a path. It is long because the node may have to fetch the data first.
+ */
 const PUT_CONTENT_TIMEOUT_MS = 24 * 3600_000
 
-/** Gives a published file or folder a path. */
+/** Adds a published file or folder to the drive at the given path, and returns the exit code. */
 async function putContent(
   context: CommandContext,
   cid: string,
@@ -150,13 +161,20 @@ async function putContent(
   return EXIT_PARTLY
 }
 
-/** The folder can contain older files, which must not expire. */
+/**
+ * Tells the user that `--ttl` was not applied to an existing folder, which may contain older files
+ * that must not expire.
+ */
 function noteOldFolder(context: CommandContext, path: string, ttlMs: number): void {
   context.note(
     `${shown(path)} existed before, so it doesn't expire; to change that: dps-node expire ${shellWord(path)} ${formatDuration(ttlMs)}`,
   )
 }
 
+/**
+ * Implements `expire`: schedules a file or folder for removal after a duration, or cancels the
+ * expiry if given `never`.
+ */
 export const expire: CliCommand = async (context, [given, after], options) => {
   const path = clusterPath(String(given))
   const text = String(after)
@@ -177,7 +195,10 @@ export const expire: CliCommand = async (context, [given, after], options) => {
   else context.line(`${shown(path)} will be removed at ${localMinute(time)}`)
 }
 
-/** Fails for a folder that exists, except with `-p`. */
+/**
+ * Implements `mkdir`: creates folders in the drive. An existing folder is an error unless `-p` is
+ * given.
+ */
 export const mkdir: CliCommand = async (context, [given], options) => {
   const paths = (given as string[]).map(clusterPath)
   const parents = options.parents === true
@@ -198,6 +219,10 @@ export const mkdir: CliCommand = async (context, [given], options) => {
   }
 }
 
+/**
+ * Implements `mv`: moves or renames an entry, and warns about users whose access rights still refer
+ * to the old path.
+ */
 export const move: CliCommand = async (context, [from, to], options) => {
   const paths = { from: clusterPath(String(from)), to: clusterPath(String(to)) }
   const { client } = await context.node()
@@ -211,7 +236,7 @@ export const move: CliCommand = async (context, [from, to], options) => {
     context.line(`moved ${shown(paths.from)} to ${shown(moved.path)}`)
   }
   if (context.isRemote) return
-  // The move has succeeded, whatever happens to this call.
+  // The move has already succeeded, so errors from this call are ignored.
   const listed = await client.access
     .listUsers({}, { signal: context.signal })
     .catch(() => undefined)
@@ -219,7 +244,10 @@ export const move: CliCommand = async (context, [from, to], options) => {
     context.note(`warning: the rights of ${name} don't follow the folder; see: dps-node user ls`)
 }
 
-/** Continues after a path that can't be removed. The exit code is 3 if only some were removed. */
+/**
+ * Implements `rm`: removes each path, continuing after failures. Exits with 3 if only some of the
+ * paths were removed.
+ */
 export const remove: CliCommand = async (context, [given], options) => {
   const paths = (given as string[]).map(clusterPath)
   const how = { recursive: options.recursive === true, ...expectedOf(options) }
@@ -258,7 +286,7 @@ export const remove: CliCommand = async (context, [given], options) => {
         `the history may need its space until ${latest}: dps-node history retention show`,
       )
     }
-    // The command that removes a folder doesn't visit its files, so it can't change their policies.
+    // Removing a folder doesn't visit the files in it, so their policies are not changed.
     if (mayStayPublic) {
       context.note(
         'files with the policy public in a removed folder stay public while it is kept; to free everything in the trash now: dps-node trash empty',

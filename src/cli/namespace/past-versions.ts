@@ -1,6 +1,16 @@
 /**
- * The commands `undo`, `versions`, `restore` and `trash`, which list and restore replaced and removed
- * entries.
+ * The `undo`, `versions`, `restore` and `trash` commands, which list and restore replaced and
+ * removed entries.
+ *
+ * The node keeps an entry that was replaced or removed as an earlier version for a retention
+ * period, which `trash keep` sets for the drive or for one folder. The trash consists of the
+ * earlier versions that were removed rather than replaced. The node does the actual work; these
+ * commands parse the arguments, ask for confirmation and format the results.
+ *
+ * `trash empty` and `trash keep` can destroy data permanently, including files that history
+ * snapshots refer to. Both therefore do a dry run first, show what would be lost, and ask for
+ * confirmation. `trash empty` passes the log index of its dry run to the real call, so that it
+ * never deletes items that reached the trash after the user saw the list.
  */
 import { shellWord, writablePaths } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
@@ -20,9 +30,16 @@ import { EXIT_PARTLY, usageError } from '../output/errors.js'
 import { count, humanBytes, localDay, localMinute, shown, someOf } from '../output/format.js'
 import { confirmLoss } from '../questions.js'
 
-/** With more entries than this, `undo` prints only their number. */
+/**
+ * Maximum number of entries that `undo` lists individually. If there are more, it also prints the
+ * total.
+ */
 const NAMED_MAX = 20
 
+/**
+ * Implements `undo`: reverts the caller's last change, a specific change, or all changes since a
+ * given time. Exits with 3 if only some entries could be reverted, and with 1 if none could.
+ */
 export const undo: CliCommand = async (context, [given], options) => {
   const path = given === undefined ? '' : clusterPath(String(given))
   const { since, change } = options as { since?: string; change?: string }
@@ -66,18 +83,25 @@ export const undo: CliCommand = async (context, [given], options) => {
   return undone > 0 ? EXIT_PARTLY : 1
 }
 
-/** What a command without a path applies to: the caller's one writable folder, or '' for everything. */
+/**
+ * Returns the folder that a command applies to when no path is given: the caller's only writable
+ * folder, or '' for the whole drive. Throws a usage error if the caller has several writable
+ * folders.
+ */
 async function defaultFolder(context: CommandContext, client: ApiClient): Promise<string> {
   if (!context.isRemote) return ''
   const own = await client.access.whoAmI({}, { signal: context.signal })
   const folders = writablePaths(own)
-  // Without a writable folder, the node explains its refusal.
+  // If there is no writable folder, let the node reject the request and explain why.
   if (folders.length === 0 || folders.includes('/')) return ''
   if (folders.length === 1) return folders[0]!
   throw usageError('the command needs a path', `add one of your folders: ${folders.join(', ')}`)
 }
 
-/** Maps a change to the word for its undoing. All other changes are undone by restoring an entry. */
+/**
+ * Maps a kind of change to the event that is reported when it is undone. All other kinds are
+ * reported as `restored`.
+ */
 const UNDONE: Record<string, string> = { added: 'removed', moved: 'moved' }
 
 function undoneLine(
@@ -88,6 +112,10 @@ function undoneLine(
   return `${event} ${shown(path)}, which was ${change} at ${localMinute(endedAtMs)}`
 }
 
+/**
+ * Implements `versions`: lists the current and earlier versions of a path, with who wrote and who
+ * replaced each one.
+ */
 export const versions: CliCommand = async (context, [given]) => {
   const path = clusterPath(String(given))
   const { client } = await context.node()
@@ -124,7 +152,10 @@ export const versions: CliCommand = async (context, [given]) => {
   context.note(`bring one back with: dps-node restore ${shellWord(path)} ${latest.number}`)
 }
 
-/** Restores a past version of a path: the given one, or the latest. */
+/**
+ * Implements `restore`: restores the given earlier version of a path, or the most recent one by
+ * default.
+ */
 export const restore: CliCommand = async (context, [given, version], options) => {
   const path = clusterPath(String(given))
   const { to } = options as { to?: string }
@@ -163,6 +194,10 @@ function versionNumber(text: string, path: string): number {
   )
 }
 
+/**
+ * Implements `trash ls`: lists removed entries and how long each is kept. With `--all`, it also
+ * lists replaced versions.
+ */
 export const trashList: CliCommand = async (context, _, options) => {
   const all = options.all === true
   const { client } = await context.node()
@@ -187,9 +222,16 @@ export const trashList: CliCommand = async (context, _, options) => {
   }
 }
 
-/** Reading all files of a large trash, or of a large folder, takes some time. */
+/**
+ * Timeout for calls that scan every file in the trash or in a folder, which is slow if there are
+ * many.
+ */
 const SCAN_TIMEOUT_MS = 3600_000
 
+/**
+ * Implements `trash empty`: previews what would be lost, asks for confirmation, and then
+ * permanently deletes the items in the trash.
+ */
 export const trashEmpty: CliCommand = async (context, [given], options) => {
   const path = given === undefined ? '' : clusterPath(String(given))
   const [force, keepHistory] = [options.force === true, options.keepHistory === true]
@@ -227,17 +269,24 @@ export const trashEmpty: CliCommand = async (context, [given], options) => {
   }
 }
 
-/** For example `22 items: /a, /b/ and 20 more`. */
+/** Formats a count of items with a few examples, such as `22 items: /a, /b/ and 20 more`. */
 function pastItems({ count: total, examples }: PastItems): string {
   return `${count(total, 'item')}: ${someOf(examples, total)}`
 }
 
-/** For example `7 files (2 MiB): /a, /b and others`. */
+/**
+ * Formats the number and size of files in history snapshots with a few examples, such as
+ * `7 files (2 MiB): /a, /b and others`.
+ */
 function sealedFiles({ files, sizeBytes, examples }: SealedFiles): string {
   const more = files > examples.length ? ' and others' : ''
   return `${count(files, 'file')} (${humanBytes(sizeBytes)}): ${examples.map(shown).join(', ')}${more}`
 }
 
+/**
+ * Implements `trash keep`: shows or sets how long removed and replaced files are kept. Asks for
+ * confirmation if the new period would delete anything early.
+ */
 export const trashKeep: CliCommand = async (context, [given, folder], options) => {
   if (given === undefined) return showWindows(context)
   const text = String(given)
@@ -305,7 +354,10 @@ async function showWindows(context: CommandContext): Promise<undefined> {
 
 type AuthorLabel = (node: string, actor: string) => string
 
-/** Returns a function that names who has made a change: the actor if there is one, or else the node. */
+/**
+ * Returns a function that labels the author of a change: the actor if one was recorded, otherwise
+ * the node.
+ */
 function authorLabels(
   context: CommandContext,
   nodes: readonly string[],
@@ -315,7 +367,10 @@ function authorLabels(
   return (node, actor) => (actor === '' ? (names.get(node) ?? idOf(node)) : shown(actor))
 }
 
-/** How a version ended, for example `replaced 2026-12-24 18:00 by mira`. */
+/**
+ * Describes when and by whom a version was replaced or removed, for example
+ * `replaced 2026-12-24 18:00 by mira`.
+ */
 function ending(version: PastVersion, who: AuthorLabel): string {
   const { isReplaced, endedAtMs, endedBy, endedActor, formerPath } = version
   return `${isReplaced ? 'replaced' : 'removed'} ${localMinute(endedAtMs)} by ${who(endedBy, endedActor)}${formerPath ? `, as ${shown(formerPath)}` : ''}`
@@ -325,7 +380,10 @@ function size({ kind, sizeBytes }: { kind: string; sizeBytes: number }): string 
   return kind === 'file' ? humanBytes(sizeBytes) : kind
 }
 
-/** For example `kept until 2026-12-29, by the history until 2027-01-21`. */
+/**
+ * Describes how long a version is retained, for example `kept until 2026-12-29, in history until
+ * 2027-01-21`.
+ */
 function keptUntil({ keptUntilMs, historyUntilMs }: PastVersion): string {
   const longer =
     historyUntilMs > keptUntilMs ? `, by the history until ${localDay(historyUntilMs)}` : ''

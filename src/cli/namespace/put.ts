@@ -1,4 +1,7 @@
-/** `put` for files that the node can't read itself. Their bytes are sent over the API. */
+/**
+ * The fallback for `put` when the node can't read the files itself: this process reads them and
+ * uploads them over the API.
+ */
 
 import type { BigIntStats } from 'node:fs'
 import { lstat } from 'node:fs/promises'
@@ -22,32 +25,44 @@ import { entryAt } from '../api/paths.js'
 import { withoutKept } from './file-parts.js'
 import type { PutReport } from './report.js'
 
-/** A smaller file is simply sent again. */
+/**
+ * Minimum size, in bytes, of a file whose upload is resumed. Smaller files are simply sent again.
+ */
 const RESUMED_BYTES_MIN = 512 * 1024
-/** The draft, or a file with the same bytes, may be removed during an attempt. */
+/**
+ * Maximum number of attempts when an upload fails with `CONTENT_GONE`. That happens if the partial
+ * upload, or a file with the same bytes, is removed while the upload is running.
+ */
 const GONE_ATTEMPTS = 3
 
 export interface UploadTreeInit {
   local: string
   name: string
-  /** The target as it was given. A file goes into it if it is a folder, and a folder if it ends with a slash. */
+  /**
+   * The destination as the user gave it. A file is placed inside it if it is an existing folder; a
+   * folder is placed inside it if it ends with a slash.
+   */
   path: string
   policy: string
   chunkSizeBytes: number
   chunker: Chunker
-  /** Sends all bytes, also those that the node has kept. */
+  /** Sends every byte, even chunks that the node already has. */
   forceRead: boolean
   /** Milliseconds after which the new file or folder expires. */
   ttlMs?: number
-  /** The version that the target must have. */
+  /** The version that the destination must have for the upload to proceed. */
   version?: number
 }
 
-/** What applies only to the file or folder that was given, and not to those in it. */
+/** Options that apply only to the top-level file or folder, not to the entries inside it. */
 type TopOptions = Pick<UploadTreeInit, 'ttlMs' | 'version'>
 
 type UploadReport = Pick<PutReport, 'begin' | 'follow' | 'made' | 'skipped' | 'failed'>
 
+/**
+ * Uploads a local file or folder tree to the drive, one entry at a time, and passes the results to
+ * `report`. Interrupted uploads of large files are resumed.
+ */
 export async function uploadTree(
   context: CommandContext,
   client: ApiClient,
@@ -61,7 +76,7 @@ export async function uploadTree(
   const isInside = stats.isDirectory() ? path.endsWith('/') : await tree.isDirectory(path)
   const at = isInside ? `${path.replace(/\/+$/, '')}/${name}` : path
   report.begin(at)
-  // This call changes no attribute, but fails if the folder has another version.
+  // This call changes no attributes. It only fails if the folder's version doesn't match.
   if (version && stats.isDirectory())
     await node.call(({ namespace }) =>
       namespace.setAttributes({ path: at, version }, { signal: context.signal }),
@@ -71,7 +86,7 @@ export async function uploadTree(
   else await tree.file(local, at, stats, init)
 }
 
-/** Errors that concern one entry. The other entries are still put. */
+/** Error codes that affect only a single entry, so the remaining entries are still uploaded. */
 const OF_ONE_ENTRY: ReadonlySet<string> = new Set([
   'ALREADY_EXISTS',
   'FAILED_PRECONDITION',
@@ -134,7 +149,7 @@ class UploadTree {
       policy,
       chunkSizeBytes,
       chunker,
-      // They also show that an outage has ended.
+      // Always request progress events, because they also signal that an outage has ended.
       progressHz: progressHz || 1,
       signal,
       ...attributesOf(stats),
@@ -156,7 +171,8 @@ class UploadTree {
         ? await keptChunks(client, { path, name, sizeBytes, mtimeNs }, { signal })
         : { token: '', indexes: new Map<string, number>() }
       const parts = withoutKept(readSteadily(local), indexes, chunking)
-      // Held back until the end, so that a file is reported only once.
+      // Buffer the results until the attempt succeeds, so that a retried file is reported only
+      // once.
       const results: PutEvent[] = []
       try {
         for await (const each of client.putParts(parts, path, {
@@ -193,7 +209,7 @@ class UploadTree {
     if (isNew) {
       let attempts = 0
       const { version } = await node.call(({ namespace }) => {
-        // The attempt before may have made it.
+        // On a retry, the previous attempt may already have created the folder.
         const parents = attempts++ > 0 && top.version !== 0
         return namespace.mkdir({ path, mode, ttlMs: top.ttlMs ?? 0, parents }, { signal })
       })
@@ -212,7 +228,7 @@ class UploadTree {
         )
       },
     })
-    // Set at the end, because each new entry changes the time of its folder.
+    // Set the attributes last, because adding an entry changes the folder's mtime.
     if (isNew)
       await node.call(({ namespace }) => namespace.setAttributes({ path, ...others }, { signal }))
   }

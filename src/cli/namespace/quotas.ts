@@ -1,4 +1,4 @@
-/** The commands of `quota`. */
+/** The `quota` subcommands. */
 
 import type { Quota } from '../../contract/index.js'
 import type { CliCommand } from '../api/context.js'
@@ -6,6 +6,7 @@ import { clusterPath } from '../api/target.js'
 import { expectedOf, sizeArgument } from '../options.js'
 import { count, humanBytes, shown } from '../output/format.js'
 
+/** Implements `quota ls`: lists the folders that have a quota, with their usage. */
 export const quotaList: CliCommand = async (context) => {
   const { client } = await context.running()
   const { quotas } = await client.namespace.listQuotas({}, { signal: context.signal })
@@ -23,6 +24,7 @@ export const quotaList: CliCommand = async (context) => {
   )
 }
 
+/** Converts a quota's limits and usage to their `--json` form. */
 export function quotaJson(quota: Quota) {
   const {
     limitBytes,
@@ -46,7 +48,10 @@ export function quotaJson(quota: Quota) {
   }
 }
 
-/** The use of a quota in two cells: the files, and all else that is kept for it. */
+/**
+ * Formats a quota's usage as two table cells: the size of the current files, and everything else
+ * that counts towards the quota.
+ */
 export function quotaCells(quota: Quota): [string, string] {
   const { usedBytes, limitBytes, pastBytes, pastLimitBytes, uploadBytes, historyBytes } = quota
   const more = [
@@ -58,6 +63,10 @@ export function quotaCells(quota: Quota): [string, string] {
   return [`${humanBytes(usedBytes)} of ${humanBytes(limitBytes)}`, more.filter(Boolean).join(', ')]
 }
 
+/**
+ * Implements `quota cancel-uploads`: cancels the unfinished uploads that count towards a folder's
+ * quota.
+ */
 export const quotaCancelUploads: CliCommand = async (context, [given]) => {
   const { client } = await context.running()
   const path = clusterPath(String(given))
@@ -66,6 +75,7 @@ export const quotaCancelUploads: CliCommand = async (context, [given]) => {
   else context.line(`cancelled ${count(uploads, 'upload')} in ${shown(path)}`)
 }
 
+/** Implements `quota set`: sets the size limit of a folder. */
 export const quotaSet: CliCommand = async (context, [path, size], options) => {
   const limitBytes = sizeArgument('<size>')(String(size))
   const { client } = await context.running()
@@ -78,6 +88,7 @@ export const quotaSet: CliCommand = async (context, [path, size], options) => {
   else context.line(`${shown(request.path)} may have ${humanBytes(request.limitBytes)}`)
 }
 
+/** Implements `quota rm`: removes the size limit of a folder. */
 export const quotaRemove: CliCommand = async (context, [given], options) => {
   const { client } = await context.running()
   const path = clusterPath(String(given))

@@ -1,4 +1,7 @@
-/** Prints the entries that `put` stores, and one summary for all calls of a command. */
+/**
+ * Prints the entries that `put` stores, followed by a single summary of all the API calls that the
+ * command made.
+ */
 import { posix } from 'node:path'
 import type { PutEvent } from '../../contract/index.js'
 import type { CommandContext } from '../api/context.js'
@@ -6,7 +9,7 @@ import { unfinished } from '../api/unfinished.js'
 import { EXIT_PARTLY } from '../output/errors.js'
 import { count, entries, shown, transferred } from '../output/format.js'
 
-/** Notices that don't change the exit code. */
+/** Codes of the notices that don't affect the exit code. */
 const HARMLESS = ['SKIPPED']
 
 interface Added {
@@ -47,25 +50,29 @@ const NOTHING: Sums = {
   failed: 0,
 }
 
+/**
+ * Collects the events of one `put` command. Prints each entry as it is stored, and the totals at
+ * the end.
+ */
 export class PutReport {
   readonly #context: CommandContext
-  /** Prints only the CIDs of files. */
+  /** If true, only the CIDs of files are printed. */
   readonly #quiet: boolean
   readonly #sums: Sums = { ...NOTHING }
   readonly #startedAtMs = performance.now()
   #path = ''
   /**
-   * The number of nodes that store the files now, the number that will store them, and the number of cluster
-   * members.
+   * The number of nodes that currently store the files, the number that eventually should, and the
+   * number of cluster members.
    */
   #places = { copies: 1, copiesWanted: 1, members: 1 }
   #erasureCode = ''
   #partly = false
-  /** The number of files that have only got another date, policy or expiry. */
+  /** Number of files for which only the date, policy or expiry changed. */
   #updated = 0
   /** Path of the first entry that was added. */
   #first: string | undefined
-  /** True once an entry was printed. */
+  /** True once at least one entry has been reported. */
   begun = false
 
   constructor(context: CommandContext, { quiet }: { quiet: boolean }) {
@@ -73,7 +80,7 @@ export class PutReport {
     this.#quiet = quiet
   }
 
-  /** Processes the events of one call. Rejects if they end without a summary. */
+  /** Processes all events of one API call. Throws if the stream ends without a summary. */
   async follow(events: AsyncIterable<PutEvent>): Promise<void> {
     let done = false
     for await (const each of events) {
@@ -83,6 +90,10 @@ export class PutReport {
     if (!done) throw unfinished()
   }
 
+  /**
+   * Handles one event: prints an added entry or a notice, updates the progress bar, or adds a
+   * summary to the totals.
+   */
   process({ event }: PutEvent): void {
     if (event.case === 'summary') {
       const { path, files, directories, symlinks, sizeBytes, newBytes, failed } = event.value
@@ -104,17 +115,20 @@ export class PutReport {
     }
   }
 
-  /** Path of the file, or of the folder that contains the others. */
+  /** Returns the path in the drive of the top-level file or folder. */
   get path(): string {
     return this.#path
   }
 
-  /** Call this first if the entries are put by separate calls. */
+  /** Sets the top-level path. Call this first if the entries are stored by separate API calls. */
   begin(path: string): void {
     this.#path = path
   }
 
-  /** False if the files were added to a folder that existed before. */
+  /**
+   * Returns true if the top-level entry was itself added, or false if files were added to an
+   * existing folder.
+   */
   get isNew(): boolean {
     return this.#first === this.#path
   }
@@ -130,16 +144,20 @@ export class PutReport {
     this.#add(kind === 'directory' ? { directories: 1 } : { symlinks: 1 })
   }
 
+  /** Prints a note about a skipped entry, without counting it as a failure. */
   skipped(message: string): void {
     this.#context.noteAsIs(`note: ${message}`)
   }
 
-  /** One entry could not be put. */
+  /** Reports an entry that could not be stored, and counts it as a failure. */
   failed(message: string): void {
     this.skipped(message)
     this.#add({ failed: 1 })
   }
 
+  /**
+   * Prints the summary and returns the exit code, which is 3 if the command succeeded only in part.
+   */
   finish(): number {
     const context = this.#context
     context.progress.clear()

@@ -1,4 +1,4 @@
-/** `ls` and `stat` for paths of the namespace. */
+/** The `ls` and `stat` commands for paths in the drive. */
 
 import { toDpsError } from '../../base/index.js'
 import type { StatPathResponse, StatResponse } from '../../contract/index.js'
@@ -18,6 +18,7 @@ import { unfinished } from '../api/unfinished.js'
 import { grouped, humanBytes, localTime, shown } from '../output/format.js'
 import { exact, fileRows, mayFail, row, statJson } from './stat.js'
 
+/** Implements `ls` for a path in the drive. Prints the entries page by page as they arrive. */
 export async function listPath(
   context: CommandContext,
   path: string,
@@ -39,7 +40,8 @@ export async function listPath(
       const hasSize = isBucket(entry) && !entry.sizeIsPartial
       return hasSize ? `${name}  ${humanBytes(entry.sizeBytes)}` : name
     })
-    // Waits after each page, so that a slow reader doesn't cause a million lines to be held in memory.
+    // Apply backpressure after each page, so that a slow reader doesn't cause a million lines to be
+    // buffered in memory.
     if (lines.length > 0) await context.out.writeSlowly(`${lines.join('\n')}\n`)
     if (context.out.closed) return
   }
@@ -49,6 +51,10 @@ export async function listPath(
   if (own) context.note(`you may use only ${shown(own.join(', '))}, and no such folder exists`)
 }
 
+/**
+ * Implements `stat` for a path in the drive. Prints the entry's attributes and policy and, for a
+ * file, where it is stored.
+ */
 export async function statPath(
   context: CommandContext,
   path: string,
@@ -60,7 +66,7 @@ export async function statPath(
   const answer = await client.namespace.statPath({ path, ...state }, { signal })
   const { entry, policy, policyFrom = null, holders, failuresTolerated = null } = answer
   if (entry === undefined) throw unfinished()
-  // The manifests of a cold file would have to be downloaded.
+  // Skip the chunk details of a cold file, because its manifests would have to be downloaded.
   const content =
     entry.kind === 'file' &&
     answer.vault === undefined &&
@@ -68,7 +74,7 @@ export async function statPath(
       ? await client.content
           .stat({ cid: entry.cid, timeoutMs: settings.get.timeoutMs }, { signal })
           .catch((error) => {
-            // The entry can be shown without its content.
+            // The entry can still be shown without the details of its content.
             signal.throwIfAborted()
             context.noteAsIs(`note: its content can't be reached: ${toDpsError(error).message}`)
             return undefined

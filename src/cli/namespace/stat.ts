@@ -1,17 +1,23 @@
-/** The output of `stat` for a content. */
+/** Formats the output of `stat` for a CID. */
 
 import type { StatResponse } from '../../contract/index.js'
 import type { CommandContext } from '../api/context.js'
 import { count, grouped, humanBytes, shown } from '../output/format.js'
 
+/** Prints one line of `stat` output, with the label padded to a fixed width. */
 export function row(context: CommandContext, label: string, text: string): void {
   context.line(`${label.padEnd(12)}${text}`)
 }
 
+/**
+ * Formats a size in human-readable units. From 1 KiB upwards, the exact number of bytes is
+ * appended.
+ */
 export function exact(bytes: number): string {
   return bytes < 1024 ? humanBytes(bytes) : `${humanBytes(bytes)} (${bytes} bytes)`
 }
 
+/** Converts the response of `stat` for a CID to its `--json` form. */
 export function statJson(answer: StatResponse): Record<string, unknown> {
   const { cid, kind, sizeBytes, chunks, chunkSizeBytes, sha256, chunking, entries } = answer
   return {
@@ -32,6 +38,11 @@ export function statJson(answer: StatResponse): Record<string, unknown> {
   }
 }
 
+/**
+ * Prints the response of `stat` for a CID as labelled rows.
+ *
+ * @param names node names by peer id
+ */
 export function statScreen(
   context: CommandContext,
   answer: StatResponse,
@@ -59,6 +70,10 @@ function pinnedText({ pinned, policy }: StatResponse): string {
   return pinned === '' ? 'no' : pinned
 }
 
+/**
+ * Describes how many machines can fail before a file becomes unreadable. A negative number means
+ * that the file is already unreadable.
+ */
 export function mayFail(failuresTolerated: number): string {
   if (failuresTolerated < 0) return "can't be read from its holders now: `status` says why"
   return failuresTolerated === 0
@@ -66,6 +81,9 @@ export function mayFail(failuresTolerated: number): string {
     : `any ${count(failuresTolerated, 'node')}`
 }
 
+/**
+ * Prints the `stat` rows that are specific to files: chunk count, chunk size, chunking and SHA-256.
+ */
 export function fileRows(context: CommandContext, answer: StatResponse): void {
   row(context, 'Chunks', grouped(answer.chunks))
   row(context, 'Chunk size', exact(answer.chunkSizeBytes))

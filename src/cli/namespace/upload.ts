@@ -1,6 +1,6 @@
 /**
- * `publish` for files that the node can't read itself. Their bytes are sent over the API. A folder is created
- * from its entries, after these are stored.
+ * The fallback for `publish` when the node can't read the files itself: this process reads them and
+ * uploads them over the API. Each folder is created after all of its entries have been stored.
  */
 
 import { createReadStream } from 'node:fs'
@@ -35,7 +35,10 @@ import type { CommandContext } from '../api/context.js'
 import type { PathSource } from '../local/sources.js'
 import { grouped, humanBytes } from '../output/format.js'
 
-/** In a request, the most bytes of an entry without its name and target, and of the options. */
+/**
+ * Upper bounds, in bytes, on the encoded size of one folder entry (excluding its name and target)
+ * and of the options in a request.
+ */
 const ENTRY_BYTES = 96
 const OPTIONS_BYTES = 8192
 
@@ -50,7 +53,7 @@ export interface WireOptions {
 }
 
 interface NewEntry {
-  /** In the form of `nameOfBytes`, because not all names are text. */
+  /** The entry's name, encoded with `nameOfBytes` because not every name is valid UTF-8. */
   name: string
   kind: EntryKind
   cid: string
@@ -59,8 +62,9 @@ interface NewEntry {
 }
 
 /**
- * Publishes one path and yields the events. The `added` events of a folder's entries come at the end, because
- * nothing protects the entries before the folder is pinned.
+ * Uploads and publishes one local path, and yields the resulting events. The `added` events for a
+ * folder's entries are held back until the end, because the entries are not protected from garbage
+ * collection until the folder is pinned.
  */
 export function uploadPath(
   context: CommandContext,
@@ -83,9 +87,11 @@ export function uploadPath(
 }
 
 /**
- * The entries of a folder must fit into one request, which is sent after all its files. The upload reports what can't be read.
+ * Checks, before anything is uploaded, that the listing of each folder fits into a single request.
+ * That request is only sent after all of the folder's files. Unreadable folders are ignored here
+ * and reported by the upload.
  *
- * @throws RESOURCE_EXHAUSTED, and the errors of the filter
+ * @throws RESOURCE_EXHAUSTED if a listing is too large; errors from the filter are passed on
  */
 async function checkFolders(
   folder: string,
@@ -116,7 +122,7 @@ async function checkFolders(
   }
 }
 
-/** See {@link entryToWire}. */
+/** Returns the number of bytes that {@link entryToWire} sends for a name or symlink target. */
 function wireBytes(name: string): number {
   return Buffer.byteLength(readableName(name)) + (isText(name) ? 0 : bytesOfName(name).byteLength)
 }
@@ -161,7 +167,12 @@ class PathUpload {
     })
   }
 
-  /** @param isRoot true for the path that was given. Only this one is pinned, copied and named as requested */
+  /**
+   * Uploads one file and returns its folder entry.
+   *
+   * @param isRoot true for the path that the user gave. Pinning, replication and the custom name
+   *   apply only to that path
+   */
   file(path: string, name: string, isRoot = false): Promise<NewEntry> {
     const { signal, progressHz } = this.#context
     const bytes = createReadStream(localPath(path), { highWaterMark: 1024 * 1024 })
@@ -197,11 +208,14 @@ class PathUpload {
   #optionsFor(name: string, isRoot: boolean): WireOptions {
     const options = this.#options
     if (isRoot) return { ...options, name: options.name === '' ? readableName(name) : options.name }
-    // The pin of the root also protects its parts.
+    // Pinning the root also protects everything below it.
     return { ...options, name: readableName(name), noPin: true, replicate: 0, ttlMs: 0 }
   }
 
-  /** Replaces names in events by those that the user knows. Only the root has a summary, with all sums. */
+  /**
+   * Runs one publish call and returns the new entry. Names in the events are replaced with those
+   * the user knows. Only the root emits a summary, which has the totals for the whole tree.
+   */
   async #follow(
     name: string,
     isRoot: boolean,
@@ -240,7 +254,10 @@ function entryToWire({ name, target, ...rest }: NewEntry) {
   }
 }
 
-/** Whether this process isn't allowed to read a file. The other files are still published. */
+/**
+ * Checks whether an error means that this process has no permission to read a file. Such a file is
+ * skipped, and the others are still published.
+ */
 function isUnreadable(error: unknown): boolean {
   const cause = error instanceof DpsError ? error.cause : error
   if (!(cause instanceof Error && 'syscall' in cause)) return false

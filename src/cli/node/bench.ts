@@ -1,6 +1,6 @@
 /**
- * `bench` measures the speed of this machine, to distinguish a slow node from a slow disk. Each measurement
- * ends after a number of bytes or a time, whichever comes first.
+ * The `bench` command, which measures this machine's speed to help tell a slow node from a slow
+ * disk. Each measurement stops at a byte limit or a time limit, whichever is reached first.
  */
 import { createHash, randomFillSync } from 'node:crypto'
 import { mkdtemp, open, rm } from 'node:fs/promises'
@@ -27,6 +27,10 @@ interface Measure {
   note: string
 }
 
+/**
+ * Implements `bench`: measures hashing, disk reads and writes, commit latency, loopback throughput
+ * and, if a node is running, API latency.
+ */
 export const bench: CliCommand = async (context, _args, options) => {
   const sizeBytes = (options.size as number | undefined) ?? SIZE_DEFAULT
   if (sizeBytes < MIB || sizeBytes > SIZE_MAX) {
@@ -69,8 +73,8 @@ function valueText({ value, unit }: Measure): string {
 }
 
 /**
- * Calls `step`, which returns the number of bytes that it processed, until the limit of bytes or of time is
- * reached. Resolves to bytes per second.
+ * Calls `step` repeatedly until the byte limit or time limit is reached, and returns the throughput
+ * in bytes per second. `step` returns the number of bytes that it processed, or 0 to stop.
  */
 async function rate(
   sizeBytes: number,
@@ -196,7 +200,7 @@ async function loopback(sizeBytes: number, signal: AbortSignal): Promise<Measure
     const value = await rate(sizeBytes, signal, async () => {
       const before = received
       if (!socket.write(chunk)) await new Promise<void>((resolve) => socket.once('drain', resolve))
-      // Only received bytes count. At least 1, because 0 would end the measurement.
+      // Count only the bytes received, but return at least 1, because 0 would end the measurement.
       return Math.max(received - before, 1)
     })
     return { measure: 'network', value, unit: 'B/s', note: 'TCP over loopback, one stream' }
@@ -206,7 +210,10 @@ async function loopback(sizeBytes: number, signal: AbortSignal): Promise<Measure
   }
 }
 
-/** Measures a call of the running node's API. Undefined if no node is running. */
+/**
+ * Measures the median latency of an API call to the running node. Returns undefined if no node is
+ * running.
+ */
 async function nodeCall(context: CommandContext): Promise<Measure | undefined> {
   if ((await findRunningNode(context.settings.dataDir)) === undefined) return undefined
   const { client } = await context.running()

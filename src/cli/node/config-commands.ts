@@ -1,4 +1,4 @@
-/** `config show|get|set|check`. */
+/** The `config show`, `config get`, `config set` and `config check` commands. */
 import type { DpsError } from '../../base/index.js'
 import { hasDataDir } from '../../client/index.js'
 import {
@@ -22,6 +22,10 @@ import { type CliCommand, noDataDirError } from '../api/context.js'
 import { reportOf, tilde } from '../output/errors.js'
 import { checkMode } from './start.js'
 
+/**
+ * Implements `config show`: prints every setting as TOML, noting the source of each non-default
+ * value. Secrets are hidden.
+ */
 export const configShow: CliCommand = async (context) => {
   const { settings, sources } = context
   if (context.json) {
@@ -48,7 +52,10 @@ export const configShow: CliCommand = async (context) => {
 
 const SOURCE_WORDS = { default: 'default', file: 'this file', env: 'environment', flag: 'flag' }
 
-/** Prints one setting, or one section in the form of `config show`. */
+/**
+ * Implements `config get`: prints the value of one setting, or a whole section in the format of
+ * `config show`.
+ */
 export const configGet: CliCommand = async (context, [key]) => {
   const { settings } = context
   const name = String(key)
@@ -74,6 +81,7 @@ export const configGet: CliCommand = async (context, [key]) => {
   else context.line(String(value))
 }
 
+/** Implements `config set`: validates a value and saves it to `config.toml`. */
 export const configSet: CliCommand = async (context, [key, text]) => {
   const { dataDir } = context.settings
   const name = String(key)
@@ -84,7 +92,10 @@ export const configSet: CliCommand = async (context, [key, text]) => {
   else context.note('a running node uses the new value after its next start')
 }
 
-/** Reports all problems, not only the first one. The exit code is 2 if there are any. */
+/**
+ * Implements `config check`: validates `config.toml` and the environment. Reports every problem
+ * rather than just the first, and exits with 2 if a setting is invalid.
+ */
 export const configCheck: CliCommand = async (context) => {
   const { dataDir } = context.settings
   if (!hasDataDir(dataDir)) throw noDataDirError(dataDir)
@@ -115,7 +126,10 @@ export const configCheck: CliCommand = async (context) => {
   else context.line(`${tilde(path)} is valid`)
 }
 
-/** Converts sizes and durations to their text in TOML (`"1GiB"`). Other values stay as they are. */
+/**
+ * Converts a setting's value for JSON output. Sizes and durations become strings as in TOML
+ * (`"1GiB"`); other values are returned unchanged.
+ */
 function jsonValue(key: string, value: unknown): unknown {
   if (typeof value !== 'number') return value
   const toml = formatSetting(key, value)

@@ -1,4 +1,4 @@
-/** `demo` starts a cluster on this machine to try things out. It deletes everything at its end. */
+/** The `demo` command, which runs a throwaway cluster on this machine. */
 
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -18,6 +18,10 @@ interface DemoNode {
   node: DpsNode
 }
 
+/**
+ * Implements `demo`: starts a cluster in a temporary folder and runs it until Ctrl-C, then deletes
+ * all of its data.
+ */
 export const demo: CliCommand = async (context, _args, options) => {
   const { signal } = context
   const folder = await mkdtemp(join(tmpdir(), 'dps-demo-'))
@@ -32,7 +36,7 @@ export const demo: CliCommand = async (context, _args, options) => {
     }
     await joinAll(nodes, signal)
     announce(context, folder, nodes)
-    // `dps-node stop` works for each node. The demo ends when all nodes have stopped.
+    // Each node can be stopped with `dps-node stop`. The demo exits once all of them have stopped.
     const allStopped = Promise.all(
       nodes.map(async ({ node }) => {
         await node.stopped
@@ -40,7 +44,7 @@ export const demo: CliCommand = async (context, _args, options) => {
       }),
     )
     await raceSignal(allStopped, signal).catch((error) => {
-      // Ctrl-C is the normal end.
+      // Ctrl-C is the normal way to exit.
       if (!signal.aborted) throw error
     })
   } finally {
@@ -59,7 +63,8 @@ async function startNode(folder: string, name: string): Promise<DemoNode> {
     'api.listen': '127.0.0.1:0',
     'log.level': 'error',
   }
-  // Without the settings of the user's own node, which may have other addresses and peers.
+  // Ignore the environment, because it may configure the user's real node with other addresses and
+  // peers.
   const node = await createNode(await loadSettings({ dataDir, flags, env: {} }))
   await node.start()
   return { name, dataDir, node }

@@ -1,4 +1,4 @@
-/** `device join` and `device leave`, which run on the device itself. */
+/** The `device join` and `device leave` commands, which run on the device itself. */
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { DpsError, toDpsError } from '../../base/index.js'
@@ -12,6 +12,10 @@ import { confirmLoss, firstLine } from '../questions.js'
 import { ensureDataDir } from './init.js'
 import { stopNode } from './status.js'
 
+/**
+ * Implements `device join`: uses an invitation code to connect this computer to a drive as a
+ * device, and stops any node that was running here.
+ */
 export const deviceJoin: CliCommand = async (context, [argument], options) => {
   const { settings, signal } = context
   const { dataDir } = settings
@@ -30,7 +34,7 @@ export const deviceJoin: CliCommand = async (context, [argument], options) => {
   await ensureDataDir(settings)
   const how = { name, defaultName: hostNameAsName(), addrs: settings.network.bootstrap, signal }
   const device = await joinCluster(dataDir, code, how)
-  // Only now, so that a wrong code stops nothing.
+  // Stop the node only after joining, so that an invalid code leaves it running.
   const wasRunning = await stopNode(context)
   if (context.json) {
     context.value({ event: 'joined', ...device, stoppedNode: wasRunning })
@@ -44,6 +48,10 @@ export const deviceJoin: CliCommand = async (context, [argument], options) => {
   context.note('to keep the device running, start it with: dps-node')
 }
 
+/**
+ * Implements `device leave`: revokes this device's token, stops the device and pauses its synced
+ * folders. With `--force`, it leaves even if the token can't be revoked.
+ */
 export const deviceLeave: CliCommand = async (context, _, options) => {
   const { settings, signal } = context
   const { dataDir } = settings
@@ -78,14 +86,17 @@ export const deviceLeave: CliCommand = async (context, _, options) => {
   )
 }
 
-/** Whether a node has ever run on the data directory. */
+/** Checks whether a node has ever run in this data directory. */
 function hasNodeData(dataDir: string): boolean {
   return existsSync(join(dataDir, 'raft'))
 }
 
 /**
- * A device runs no node. The data of this one is never deleted, but it is out of reach until the device leaves.
- * @throws FAILED_PRECONDITION if other members need the node, or if it has files and the user doesn't agree
+ * Checks that this computer can give up its own node to become a device. The node's data is never
+ * deleted, but it is inaccessible until the device leaves.
+ *
+ * @throws FAILED_PRECONDITION if the node belongs to a cluster with other members, or if it has
+ *   files and the user declines
  */
 async function checkOwnNode(context: CommandContext, force: boolean): Promise<void> {
   const call = { signal: context.signal }
@@ -100,7 +111,7 @@ async function checkOwnNode(context: CommandContext, force: boolean): Promise<vo
   const { onlyCopies } = await client.cluster.onlyCopies({}, call)
   let pins = 0
   for await (const _ of client.content.pinList({}, call)) pins++
-  // A node inside this process uses the data directory.
+  // Close any node running inside this process, because it holds the data directory.
   await context.close()
   if (onlyCopies + pins === 0) return
   const files = count(onlyCopies + pins, 'file')

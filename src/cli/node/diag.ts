@@ -1,4 +1,7 @@
-/** `diag` prints what a bug report needs. `diag healthy` sets the exit code, for supervisors. `diag workers` lists the background workers. */
+/**
+ * The `diag` command. On its own it prints diagnostics for a bug report. `diag healthy` is a health
+ * check for process supervisors, and `diag workers` lists the background workers.
+ */
 import { cpus, freemem, release, totalmem } from 'node:os'
 import { DpsError } from '../../base/index.js'
 import { packageVersion, settingsTable, shownValue } from '../../config/index.js'
@@ -7,6 +10,7 @@ import type { CliCommand, CommandContext } from '../api/context.js'
 import { usageError } from '../output/errors.js'
 import { columns, grouped, humanTime, shown } from '../output/format.js'
 
+/** Implements `diag`, `diag healthy` and `diag workers`. */
 export const diag: CliCommand = async (context, [what]) => {
   if (what === undefined) return await bundle(context)
   if (what === 'healthy') return await healthy(context)
@@ -64,7 +68,11 @@ function stateOf({ state, stepMs, nextInMs }: Worker): string {
   return nextInMs === undefined ? state : `${state}, next in ${humanTime(nextInMs)}`
 }
 
-/** @throws UNAVAILABLE (exit 1) with a list of the problems if the node is not healthy */
+/**
+ * Implements `diag healthy`: prints "healthy" and any warnings if the node is healthy.
+ *
+ * @throws UNAVAILABLE (exit code 1) with the list of problems if it is not
+ */
 async function healthy(context: CommandContext): Promise<void> {
   const { client } = await context.running()
   const { health } = await client.node.status({}, { signal: context.signal })
@@ -89,7 +97,10 @@ async function healthy(context: CommandContext): Promise<void> {
   })
 }
 
-/** The report must not contain the identity key or the API's token, so neither of them is read. */
+/**
+ * Prints the diagnostic report as JSON. It never reads the identity key or the API token, so that
+ * neither can leak into a bug report.
+ */
 async function bundle(context: CommandContext): Promise<void> {
   const { client, offline } = await context.node()
   const { json } = await client.node.diagnose({}, { signal: context.signal })

@@ -1,4 +1,7 @@
-/** The processes of protected disks. The node starts one for each disk: `start --disk-member`. */
+/**
+ * Runs the processes of protected disks. The host node starts one `start --disk-member` process per
+ * disk.
+ */
 import { once } from 'node:events'
 import { delay, toDpsError } from '../../base/index.js'
 import type { MemberMessage } from '../../machine/index.js'
@@ -8,13 +11,19 @@ import { ownCommand } from '../api/own-command.js'
 import { usageError } from '../output/errors.js'
 import { runtimeEnvironment } from '../output/runtime-options.js'
 
-/** Ctrl-C and service managers signal all processes at once, but the host needs its members until it has stopped. */
+/**
+ * How long a disk member keeps running after a termination signal. Ctrl-C and service managers
+ * signal all processes at once, but the host needs its members until it has finished stopping.
+ */
 const HOST_STOP_MS = 10_000
 
-/** A machine runs one process for each disk, so they trade some speed for memory. */
+/**
+ * V8 options for disk members. They favour low memory use over speed, because a machine runs one
+ * process per disk.
+ */
 const RUNTIME_OPTIONS = { semiSpaceBytes: 4 * 2 ** 20, heapBytes: 0 }
 
-/** Returns the function with which a node starts the process of a disk member. */
+/** Returns the function that a node calls to spawn a disk member process. */
 export function diskMemberSpawner({
   io,
   settings,
@@ -22,20 +31,24 @@ export function diskMemberSpawner({
   const [program, ...script] = ownCommand()
   const words = [...script, 'start', '--disk-member', '--data-dir', settings.dataDir]
   return (memberSettings) => {
-    // Loaded only now, because most nodes never need it.
+    // Load the module lazily, because most nodes never need it.
     const child = process.getBuiltinModule('node:child_process').spawn(program, words, {
       env: { ...runtimeEnvironment(io.env, RUNTIME_OPTIONS), DPS_NODE: '', DPS_TOKEN: '' },
       stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
       serialization: 'advanced',
       windowsHide: true,
     })
-    // The settings contain secrets, so they are not arguments. If this fails, the process has ended, which is handled.
+    // Send the settings over IPC rather than as arguments, because they contain secrets. If sending
+    // fails, the process has exited, which is handled elsewhere.
     child.send(memberSettings, () => {})
     return child
   }
 }
 
-/** Runs the member of one disk, until its host closes the IPC channel or the disk is gone. */
+/**
+ * Runs the member for one disk until its host closes the IPC channel or the disk disappears.
+ * Returns the exit code.
+ */
 export async function serveDisk({ signal, io }: CommandContext): Promise<number> {
   if (process.send === undefined) throw usageError('only a node uses --disk-member')
   const send = (message: MemberMessage) =>

@@ -1,11 +1,13 @@
-/** Tells how other machines open the drive. */
+/** Prints instructions for opening the drive from other machines. */
 import type { DriveAddress } from '../../contract/index.js'
 import type { CommandContext } from '../api/context.js'
 
 /**
- * Returns a QR code, the address, and what to do about the warning of the browser.
+ * Returns the lines to print: a QR code, the drive's address, and how to deal with the browser's
+ * certificate warning.
  *
- * @param login returns the fragment of a new login, like `#login=…`. Without it, the lines contain no secret
+ * @param login returns the URL fragment of a new login, such as `#login=…`. If omitted, the lines
+ *   contain no secrets
  */
 export async function linesForOthers(
   context: Pick<CommandContext, 'bold'>,
@@ -13,7 +15,8 @@ export async function linesForOthers(
   login?: () => string | Promise<string>,
 ): Promise<string[]> {
   const { qrCode } = await import('../cluster/qr-code.js')
-  // A login works once, so the phone and the laptop each get their own.
+  // Each login works only once, so the QR code (for a phone) and the address (for a laptop) get
+  // separate ones.
   const address = async () => (login === undefined ? url : `${url}/${await login()}`)
   return [
     qrCode(await address()),

@@ -1,4 +1,4 @@
-/** `init` creates the data directory. */
+/** The `init` command, which creates the data directory. */
 import { writeFile } from 'node:fs/promises'
 import { DpsError } from '../../base/index.js'
 import { findRunningNode, hasDataDir } from '../../client/index.js'
@@ -11,6 +11,10 @@ import {
 import type { CliCommand } from '../api/context.js'
 import { tilde } from '../output/errors.js'
 
+/**
+ * Implements `init`: creates the data directory and the node's identity if they don't exist yet,
+ * and prints the peer id.
+ */
 export const init: CliCommand = async (context) => {
   const { settings } = context
   const { dataDir } = settings
@@ -22,7 +26,7 @@ export const init: CliCommand = async (context) => {
   }
   const created = await ensureDataDir(settings)
   const { createNode } = await import('../../node/index.js')
-  // A first start creates the identity key and the databases.
+  // Start the node briefly, because its first start creates the identity key and the databases.
   const node = await createNode({
     ...settings,
     offline: true,
@@ -43,19 +47,24 @@ export const init: CliCommand = async (context) => {
   context.line(`Peer ID    ${peerId}`)
 }
 
-/** Creates the data directory if there is none. Returns true if it was created. */
+/**
+ * Creates the data directory and a default `config.toml` if they don't exist. Returns true if the
+ * directory was created.
+ */
 export async function ensureDataDir(settings: Settings): Promise<boolean> {
   const { dataDir } = settings
   const created = !hasDataDir(dataDir)
   const { DataDir } = await import('../../store/index.js')
   await DataDir.checkFormat(dataDir)
-  // A new `config.toml` would hide the one on a missing disk.
+  // Check for missing disks first, because a new `config.toml` would shadow the one on a missing
+  // disk.
   await DataDir.checkPool(dataDir)
   if (created) {
     const directory = await DataDir.open(dataDir, { create: true })
     await directory.close()
   }
-  // A new file would hide the loss from later starts.
+  // If settings were lost, don't write a new file, because later starts would no longer detect the
+  // loss.
   if ((await lostSettingsError(dataDir)) !== undefined) return created
   try {
     await writeFile(configPathOf(dataDir), defaultConfigFile(), { flag: 'wx', mode: 0o600 })

@@ -1,4 +1,4 @@
-/** `mount` shows the cluster as a folder of this machine. */
+/** The `mount` and `umount` commands, which make the drive available as a local folder. */
 
 import { randomUUID } from 'node:crypto'
 import { closeSync, mkdirSync, readdirSync, readFileSync, statSync, writeSync } from 'node:fs'
@@ -15,10 +15,17 @@ import { LOG_FILE_VARIABLE } from '../output/log-rotation.js'
 
 const WAIT_MS = 120_000
 const WAIT_STEP_MS = 250
-/** The mode of the folder may also deny the access for good. */
+/**
+ * Maximum number of attempts to access the root of a new mount. It is limited because the folder's
+ * mode may deny access permanently.
+ */
 const ROOT_ATTEMPTS = 10
 const CACHE_BYTES = 256 * 1024 * 1024
 
+/**
+ * Implements `mount`: mounts a folder of the drive with FUSE, served by a background process.
+ * Without a folder, or with `ls`, it lists the current mounts.
+ */
 export const mount: CliCommand = async (context, [given], options) => {
   if (process.platform !== 'linux') {
     throw new DpsError('UNIMPLEMENTED', 'folders can only be mounted on Linux')
@@ -67,15 +74,18 @@ export const mount: CliCommand = async (context, [given], options) => {
     ],
   })
   await awaitRootAttributes(folder)
-  // What has become of the files that the last mount has left.
+  // Show the log so far, which reports what happened to files left over from the previous mount.
   for (const line of readFileSync(logPath, 'utf8').match(/.+/g) ?? []) context.note(shown(line))
   if (context.json) context.value({ event: 'mounted', folder, path: entry.path, isReadOnly })
   else context.line(`mounted ${shown(entry.path)} at ${shown(tilde(folder))}`)
 }
 
 /**
- * The root of a new mount has the mode 0 until the kernel takes its attributes, and the kernel drops those that cross an
- * invalidation. So the first access of an ordinary user can be denied.
+ * Retries until the root of a new mount is accessible.
+ *
+ * The root has mode 0 until the kernel has fetched its attributes, and the kernel discards
+ * attributes that race with an invalidation. The first access by an unprivileged user can therefore
+ * be denied.
  */
 async function awaitRootAttributes(folder: string): Promise<void> {
   for (let attempt = 0; attempt < ROOT_ATTEMPTS; attempt++) {
@@ -84,7 +94,7 @@ async function awaitRootAttributes(folder: string): Promise<void> {
   }
 }
 
-/** Waits until a node runs, because the machine may be starting. */
+/** Waits up to two minutes for the node to start, because the machine may still be booting. */
 async function nodeOf(context: CommandContext): Promise<void> {
   const untilMs = performance.now() + WAIT_MS
   while ((await context.findNode()) === undefined && performance.now() < untilMs) {
@@ -92,6 +102,7 @@ async function nodeOf(context: CommandContext): Promise<void> {
   }
 }
 
+/** Implements `umount`: unmounts a folder that was mounted with `mount`. */
 export const umount: CliCommand = async (context, [given], options) => {
   const { listMounts, unmount } = await import('../../mount/index.js')
   const folder = resolve(String(given))
@@ -135,13 +146,14 @@ function serverOptions(path: string, height: number, options: Options) {
   }
   const cacheBytes = Number(options.cache ?? CACHE_BYTES)
   const [uid, gid] = [process.getuid!(), process.getgid!()]
-  // Whoever may run this command may use all files. Their owners are those of other machines.
+  // Anyone who can run this command may access all files. Their stored owners come from other
+  // machines, so a private mount presents them as owned by the current user.
   const isPrivate = uid !== 0 && options.allowOther !== true
   const owner = isPrivate ? { owner: { uid, gid } } : {}
   return { path, height, isStrict: consistency === 'strict', cacheBytes, ...owner }
 }
 
-/** Runs in the process that the keeper starts. */
+/** Serves the FUSE mount. This runs in the server process that the mount's keeper starts. */
 async function serve({ settings, io, err }: CommandContext, options: Options): Promise<void> {
   const { serveMount, FUSE_FD, FUSE_READ_FD, READY_FD, SUCCESSOR_VARIABLE } = await import(
     '../../mount/index.js'
@@ -151,7 +163,7 @@ async function serve({ settings, io, err }: CommandContext, options: Options): P
   const connect = async (report: (since: string) => void) => {
     const found = readApiFile(settings.dataDir)
     if (!found || !isAlive(found.pid)) return undefined
-    // A mount outlives its node, which may come back as another version.
+    // A mount outlives its node, which may be restarted with a different version.
     checkDataFormat(settings.dataDir)
     const onStale = (since: string) => {
       report(since)
@@ -173,7 +185,7 @@ async function serve({ settings, io, err }: CommandContext, options: Options): P
       writeSync(READY_FD, 'ready\n')
       closeSync(READY_FD)
     } catch {
-      // An earlier server has reported it already.
+      // An earlier server process has already reported that the mount is ready.
     }
   })
 }
@@ -190,7 +202,12 @@ function checkFolder(folder: string): void {
   })
 }
 
-/** A mount whose keeper was killed refuses every call, and would stay until the machine restarts. */
+/**
+ * Unmounts a stale mount at `folder`. If its keeper process was killed, a mount fails every call
+ * and would remain until the next reboot.
+ *
+ * @throws ALREADY_EXISTS if a working mount is there
+ */
 async function removeDeadMount(folder: string): Promise<void> {
   const { listMounts, unmount } = await import('../../mount/index.js')
   if (!listMounts().some((one) => one.folder === folder)) return

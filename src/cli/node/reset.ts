@@ -1,4 +1,6 @@
-/** `reset` deletes the data of a node. Before that, it names the files whose only copy is here. */
+/**
+ * The `reset` command, which deletes a node's data after listing the files that exist nowhere else.
+ */
 import { toDpsError } from '../../base/index.js'
 import { hasDataDir } from '../../client/index.js'
 import { type CliCommand, type CommandContext, noDataDirError } from '../api/context.js'
@@ -7,9 +9,13 @@ import { count, someOf } from '../output/format.js'
 import { confirmLoss } from '../questions.js'
 import { stopNode } from './status.js'
 
-/** Largest number of files that the question names. */
+/** Maximum number of pins that are listed by name in the warning. */
 const EXAMPLES = 5
 
+/**
+ * Implements `reset`: warns about data that would be lost, asks for confirmation, then stops the
+ * node and erases its data. The identity is kept unless `--identity` is given.
+ */
 export const reset: CliCommand = async (context, _, options) => {
   context.requireOwnNode('reset')
   const { dataDir } = context.settings
@@ -25,7 +31,7 @@ export const reset: CliCommand = async (context, _, options) => {
     hint: 'to do it: --force',
   })
   await stopNode(context)
-  // A node inside this process also uses the data directory.
+  // Close any node running inside this process, because it also holds the data directory.
   await context.close()
   const { DataDir } = await import('../../store/index.js')
   await DataDir.erase(dataDir, { identity })
@@ -33,7 +39,10 @@ export const reset: CliCommand = async (context, _, options) => {
   else context.line(`deleted ${what} in ${place}`)
 }
 
-/** Describes in sentences which data exists only on this disk. */
+/**
+ * Returns warnings about what erasing this node would affect, such as files that have no other
+ * copy. Returns an empty list if nothing would be lost.
+ */
 export async function lossesOf(context: CommandContext): Promise<string[]> {
   const losses: string[] = []
   try {
@@ -67,7 +76,8 @@ export async function lossesOf(context: CommandContext): Promise<string[]> {
       const pins = count(onlyCopies, 'pin')
       losses.push(`${pins} here may have no copy elsewhere: ${someOf(examples, onlyCopies)}`)
     }
-    // Other members would keep the names and the keys of cold files.
+    // If there are other members, they keep the names and keys of cold files, so no warning is
+    // needed.
     const { vaults = [] } = members.length > 1 ? {} : await client.vaults.listVaults({}, { signal })
     for (const { summary } of vaults) {
       if (!summary?.coldBytes) continue

@@ -1,4 +1,7 @@
-/** `disk restore` gives a fresh installation the drive that is on the protected disks of a former one. */
+/**
+ * The `disk restore` command, which restores a drive onto a fresh installation from the protected
+ * disks of a previous one.
+ */
 import { resolve } from 'node:path'
 import { DpsError, delay } from '../../base/index.js'
 import { ApiClient, hasDataDir } from '../../client/index.js'
@@ -10,9 +13,13 @@ import { lossesOf } from './reset.js'
 import { stopNode } from './status.js'
 
 const POLL_MS = 250
-/** Long enough to copy a large state from the disks. */
+/** Timeout for the restore. It allows enough time to copy a large metadata state from the disks. */
 const RESTORE_MS = 30 * 60_000
 
+/**
+ * Implements `disk restore`: restores the drive and its settings from protected disks, then lists
+ * any missing disks and the remaining manual steps.
+ */
 export const diskRestore: CliCommand = async (context, given, { force = false }) => {
   context.requireOwnNode('disk restore')
   const { dataDir } = context.settings
@@ -34,7 +41,11 @@ export const diskRestore: CliCommand = async (context, given, { force = false })
   context.note('start the node with: dps-node start')
 }
 
-/** @throws FAILED_PRECONDITION if the data directory has a drive that would be lost */
+/**
+ * Stops the node and erases its data directory, provided that it holds no data.
+ *
+ * @throws FAILED_PRECONDITION if erasing it would lose a drive
+ */
 async function eraseEmptyNode(context: CommandContext): Promise<void> {
   const { dataDir } = context.settings
   if ((await lossesOf(context)).length > 0) {
@@ -50,9 +61,10 @@ async function eraseEmptyNode(context: CommandContext): Promise<void> {
 }
 
 /**
- * Runs the node until it has joined the cluster of its disks. No client can reach it meanwhile, and see an empty drive.
+ * Runs the node until it has joined the cluster on its disks. The node is unreachable for clients
+ * during this time, so they never see an empty drive.
  *
- * @returns the former paths of the machine's other disks
+ * @returns the previous paths of the disks that are still missing
  */
 async function joinDisks(context: CommandContext): Promise<string[]> {
   const { settings, signal } = context

@@ -1,4 +1,4 @@
-/** `start` runs a node until a signal or `dps-node stop` ends it. */
+/** The `start` command, which runs a node until it receives a signal or `dps-node stop`. */
 import {
   cgroupMemory,
   commandIn,
@@ -31,11 +31,16 @@ import { diskMemberSpawner, serveDisk } from './disk-member.js'
 import { linesForOthers } from './for-others.js'
 import { ensureDataDir } from './init.js'
 
+/**
+ * Implements `start`: runs the node or device of the data directory in the foreground, together
+ * with background sync, until it is stopped.
+ */
 export const start: CliCommand = async (context, _, options) => {
   if (options.diskMember) return await serveDisk(context)
   const { settings, signal } = context
   await limitMemory(context)
-  // The output may go to a file on a full disk, and the node is needed to make room there.
+  // Ignore write errors on stdout. It may be redirected to a file on a full disk, and the node must
+  // run in order to free space there.
   context.out.isEssential = false
   const asDevice = isDevice(settings.dataDir)
   const hasLanFlag = context.sources.get('api.lan') === 'flag'
@@ -54,7 +59,8 @@ export const start: CliCommand = async (context, _, options) => {
     )
   }
   if (!asDevice) await ensureDataDir(settings)
-  // The defaults could open the node to the network, or let it delete what its settings have kept.
+  // Don't fall back to the defaults. They could expose the node to the network, or let it delete
+  // data that the lost settings retained.
   const corruption = await lostSettingsError(settings.dataDir, { ignoresEdits: true })
   if (corruption !== undefined) throw corruption
   const loss = await lostSettingsError(settings.dataDir)
@@ -70,7 +76,7 @@ export const start: CliCommand = async (context, _, options) => {
     save: (key, value) => saveForNextStart(context, key, value),
   })
   try {
-    // A signal doesn't interrupt the start, because a half started node can't be stopped cleanly.
+    // Signals don't interrupt startup, because a partially started node can't be stopped cleanly.
     await node.start()
   } catch (error) {
     await node.stop().catch(() => {})
@@ -82,13 +88,13 @@ export const start: CliCommand = async (context, _, options) => {
     if (!signal.aborted) {
       if (hasLanFlag) await keepLan(context)
       await announceReady(context, node)
-      // `bin/load.cjs` then keeps the compiled code for the next start.
+      // On this event, `bin/load.cjs` caches the compiled code for the next start.
       process.emit('dps-node-ready' as 'exit', 0)
       code = 0
       await raceSignal(node.stopped, signal)
     }
   } catch (error) {
-    // A signal is the normal end of a node. The caller reports all other errors.
+    // A signal is the normal way to stop a node. The caller reports all other errors.
     if (!signal.aborted) throw error
   } finally {
     await stopSync()
@@ -96,12 +102,15 @@ export const start: CliCommand = async (context, _, options) => {
       throw new StopError(error)
     })
   }
-  // A service manager restarts only a node that has failed.
+  // Exit with an error, because a service manager only restarts a node that has failed.
   if (node.failure !== undefined) throw node.failure
   return code
 }
 
-/** Applies `node.memory` to the JavaScript heap. With `auto`, V8 derives its own limit from the machine or container. */
+/**
+ * Applies the `node.memory` budget to the caches and the JavaScript heap, and warns if it can't be
+ * met. With `auto`, V8 derives its own heap limit from the machine or container.
+ */
 async function limitMemory(context: CommandContext): Promise<void> {
   const { memoryBytes: heapBytes } = context.settings.node
   setMemoryBudget(heapBytes)
@@ -122,7 +131,11 @@ async function limitMemory(context: CommandContext): Promise<void> {
   }
 }
 
-/** @throws FAILED_PRECONDITION if the environment would override the file */
+/**
+ * Saves a setting to `config.toml` on behalf of the running node.
+ *
+ * @throws FAILED_PRECONDITION if an environment variable would override the saved value
+ */
 async function saveForNextStart(
   { settings, sources }: CommandContext,
   key: string,
@@ -136,7 +149,10 @@ async function saveForNextStart(
   await saveSetting(settings.dataDir, key, value)
 }
 
-/** Unlike other flags, `--lan` lasts: links and phones must still work after a restart, and in a service. */
+/**
+ * Saves `--lan` or `--no-lan` to `config.toml`. Unlike other flags, this one persists, because
+ * links and phones must keep working after a restart and when the node runs as a service.
+ */
 async function keepLan(context: CommandContext): Promise<void> {
   const { dataDir, api } = context.settings
   await saveSetting(dataDir, 'api.lan', api.lan).catch(({ message }: Error) =>
@@ -144,7 +160,10 @@ async function keepLan(context: CommandContext): Promise<void> {
   )
 }
 
-/** On a terminal, only warnings follow the first screen, unless the user has asked for more. */
+/**
+ * Returns the log settings for `start`. On a terminal, only warnings and errors are logged, unless
+ * the user chose a log level or `--verbose`.
+ */
 function logOf({ settings: { log }, sources, err, verbose }: CommandContext): Settings['log'] {
   const isChosen = verbose || (sources.get('log.level') ?? 'default') !== 'default'
   return err.isTTY && !isChosen ? { ...log, level: 'warn' } : log
@@ -161,7 +180,7 @@ async function announceReady(context: CommandContext, node: DpsNode): Promise<vo
   }
   const { commandForm: form, out, settings } = context
   const { mode } = settings.node
-  // A login code is printed only on a terminal, because a pipe may lead to a log file.
+  // Print a login code only on a terminal, because piped output may end up in a log file.
   const drive = out.isTTY ? node.createLogin() : settings.api.publicUrl || node.api.url
   const next = [
     ['web', 'open the drive in a browser, logged in'],
@@ -193,12 +212,12 @@ async function announceReady(context: CommandContext, node: DpsNode): Promise<vo
     `Version    dps-node ${packageVersion()}`,
     `Data       ${shown(tilde(settings.dataDir))}`,
     `Peer ID    ${peerId}`,
-    // On a terminal, a dozen addresses would push the first line out of sight.
+    // On a terminal, a dozen addresses would scroll the first line off the screen.
     ...(context.verbose || !out.isTTY ? addrs.map((addr) => `Listening  ${addr}`) : []),
   )
   if (remote !== undefined) {
     const login = out.isTTY ? () => new URL(node.createLogin()).hash : undefined
-    // Last, because the QR code fills the screen.
+    // Print this last, because the QR code fills the screen.
     lines.push('', ...(await linesForOthers(context, remote, login)), '')
   }
   lines.push('Daemon is ready')
@@ -212,12 +231,16 @@ export function bootstrapAddress(addrs: readonly string[]): string | undefined {
     if (/^\/(ip4\/169\.254\.|ip6\/fe80:)/i.test(addr)) return 2
     return addr.startsWith('/ip6/') ? 1 : 0
   }
-  // Every node speaks TCP, but only some speak QUIC.
+  // Prefer TCP, because every node supports it and only some support QUIC.
   const tcp = addrs.filter((addr) => addr.includes('/tcp/'))
   return [...(tcp.length > 0 ? tcp : addrs)].sort((a, b) => rank(a) - rank(b))[0]
 }
 
-/** @throws FAILED_PRECONDITION if other settings don't fit the mode */
+/**
+ * Checks that the settings are consistent with `node.mode`.
+ *
+ * @throws FAILED_PRECONDITION if the mode is `cloud` and no zone is set
+ */
 export function checkMode({ node: { mode, zone } }: Settings): void {
   if (mode !== 'cloud' || zone !== '') return
   throw new DpsError('FAILED_PRECONDITION', 'the mode cloud needs the zone of this machine', {

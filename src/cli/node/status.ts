@@ -1,4 +1,4 @@
-/** The commands `status`, `id` and `stop`. */
+/** The `status`, `id` and `stop` commands. */
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
@@ -17,9 +17,10 @@ import { showPairs } from '../sync/rows.js'
 import { overflowText, summaryJson, summaryText } from '../vault/status.js'
 
 const STOP_POLL_MS = 25
-// Longer than the time after which the node itself gives up stopping its parts.
+// Longer than the node's own timeout for stopping its components.
 const STOP_WAIT_MS = 120_000
 
+/** Implements `id`: prints the node's peer id, name, addresses, version and protocols. */
 export const id: CliCommand = async (context) => {
   context.refuseDevice('id')
   const { client } = await context.node()
@@ -39,7 +40,10 @@ export const id: CliCommand = async (context) => {
   for (const protocol of protocols) context.line(`Protocol   ${protocol}`)
 }
 
-/** The exit code is 3 if files can't be read. */
+/**
+ * Implements `status`: prints the health and state of the node or device. Exits with 3 if any files
+ * are unreadable.
+ */
 export const status: CliCommand = async (context) => {
   if (context.isDevice) return await deviceStatus(context)
   const { client } = await context.node()
@@ -137,7 +141,7 @@ function reachabilityJson({
 
 type SpaceUse = NonNullable<StatusResponse['space']>
 
-/** An older measurement is shown with its age. */
+/** Age, in milliseconds, beyond which a space measurement is shown together with its age. */
 const SPACE_FRESH_MS = 5_000
 
 const SPACE_PARTS = [
@@ -155,7 +159,10 @@ function spaceJson(space: SpaceUse) {
   return Object.fromEntries(SPACE_PARTS.map(([field]) => [field, space[field]]))
 }
 
-/** For example `1.5 GiB on this node: files 1.2 GiB, cache 300 MiB`. Empty parts are left out. */
+/**
+ * Formats the breakdown of used space, for example `1.5 GiB on this node: files 1.2 GiB, cache 300
+ * MiB`. Empty categories are omitted.
+ */
 function spaceLine(space: SpaceUse, ageMs: number): string {
   const used = SPACE_PARTS.filter(([field]) => space[field] > 0)
   const totalBytes = used.reduce((sum, [field]) => sum + space[field], 0)
@@ -247,6 +254,10 @@ function clusterLine({ peerId, online, cluster }: StatusResponse): string {
   return `${cluster.id} (${cluster.role})${led}`
 }
 
+/**
+ * Implements `stop`: stops the running node or device and waits for it to exit. Fails if none is
+ * running.
+ */
 export const stop: CliCommand = async (context) => {
   if (!context.isDevice) context.requireOwnNode('stop')
   if (!(await stopNode(context))) {
@@ -257,7 +268,10 @@ export const stop: CliCommand = async (context) => {
   else context.line('stopped')
 }
 
-/** Stops the node or device on the data directory and waits until it has ended. Returns false if none is running. */
+/**
+ * Stops the node or device that is using the data directory, and waits for it to exit. Returns
+ * false if none was running.
+ */
 export async function stopNode(context: CommandContext): Promise<boolean> {
   const { dataDir } = context.settings
   const { signal } = context
@@ -265,7 +279,8 @@ export async function stopNode(context: CommandContext): Promise<boolean> {
   if (found === undefined) return false
   if (found.isDevice) await askDevice(found, 'POST /stop', { signal })
   else {
-    // Not the connection of the context, which leads to another machine if this one has become a device.
+    // Don't use the context's connection, which points to another machine if this one has just
+    // become a device.
     const client = new ApiClient(found)
     await client.node.stop({}, { signal }).finally(() => client.close())
   }
@@ -281,7 +296,7 @@ export async function stopNode(context: CommandContext): Promise<boolean> {
   return true
 }
 
-/** Whether the process of the node has ended, or no longer uses the data directory. */
+/** Checks whether the node's process has exited or has released the data directory. */
 function isDown(dataDir: string, node: { pid: number; instanceId: string }): boolean {
   if (!isAlive(node.pid)) return true
   const now = readApiFile(dataDir)

@@ -1,4 +1,7 @@
-/** The commands `swarm`, `routing` and `ping`. All but `swarm contribution` need a running node. */
+/**
+ * The `swarm`, `routing` and `ping` commands. All except `swarm contribution` require a running
+ * node.
+ */
 import { DpsError } from '../../base/index.js'
 import type { SwarmPeer } from '../../gateway/index.js'
 import type { CliCommand } from '../api/context.js'
@@ -6,6 +9,9 @@ import { canonicalCid } from '../api/target.js'
 import { EXIT_PARTLY } from '../output/errors.js'
 import { count, grouped, humanBytes, humanTime, shown } from '../output/format.js'
 
+/**
+ * Implements `swarm peers`: lists the connected peers with their addresses and connection quality.
+ */
 export const swarmPeers: CliCommand = async (context) => {
   const { client } = await context.running()
   const { peers } = await client.node.swarmPeers({}, { signal: context.signal })
@@ -43,6 +49,10 @@ function qualityOf({ latencyMs, bytesPerSecond, reliability = 1 }: SwarmPeer): s
   return `${latency}${speed}${lost === 0 ? '' : `, ${lost} % failed`}`
 }
 
+/**
+ * Implements `swarm contribution`: prints how much this node has stored and served for other peers,
+ * and how many storage proofs it has passed.
+ */
 export const swarmContribution: CliCommand = async (context) => {
   const { client } = await context.node()
   const totals = await client.node.swarmContribution({}, { signal: context.signal })
@@ -53,6 +63,7 @@ export const swarmContribution: CliCommand = async (context) => {
   context.line(`storage proofs passed  ${grouped(provenRanges)}`)
 }
 
+/** Implements `swarm addrs`: lists all known peers and their addresses. */
 export const swarmAddrs: CliCommand = async (context) => {
   const { client } = await context.running()
   const { known } = await client.node.swarmAddrs({}, { signal: context.signal })
@@ -67,6 +78,7 @@ export const swarmAddrs: CliCommand = async (context) => {
   if (known.length === 0 && !context.json) context.note('no peers are known')
 }
 
+/** Implements `swarm connect`: connects to the peer at a multiaddr. */
 export const swarmConnect: CliCommand = async (context, [addr]) => {
   const { client } = await context.running()
   const { peerId } = await client.node.swarmConnect(
@@ -77,6 +89,7 @@ export const swarmConnect: CliCommand = async (context, [addr]) => {
   else context.line(`connected ${peerId}`)
 }
 
+/** Implements `swarm disconnect`: closes the connections to a peer. */
 export const swarmDisconnect: CliCommand = async (context, [peer]) => {
   const { client } = await context.running()
   const request = { peer: String(peer) }
@@ -87,6 +100,11 @@ export const swarmDisconnect: CliCommand = async (context, [peer]) => {
 
 const PROVIDERS_DEFAULT = 20
 
+/**
+ * Implements `routing findprovs`: lists the peers that provide a CID.
+ *
+ * @throws NOT_FOUND if there are none
+ */
 export const findProviders: CliCommand = async (context, [text], options) => {
   const cid = await canonicalCid(String(text))
   const { client } = await context.running()
@@ -101,6 +119,7 @@ export const findProviders: CliCommand = async (context, [text], options) => {
   if (found === 0) throw new DpsError('NOT_FOUND', `no peer is known to have ${cid}`)
 }
 
+/** Implements `routing provide`: announces to the DHT that this node has a CID. */
 export const provide: CliCommand = async (context, [text]) => {
   const cid = await canonicalCid(String(text))
   const { client } = await context.running()
@@ -111,7 +130,11 @@ export const provide: CliCommand = async (context, [text]) => {
 
 const PINGS_DEFAULT = 5
 
-/** The exit code is 3 if some round trips failed. Throws UNAVAILABLE if all failed. */
+/**
+ * Implements `ping`: measures round-trip times to a peer. Exits with 3 if some pings failed.
+ *
+ * @throws UNAVAILABLE if all of them failed
+ */
 export const ping: CliCommand = async (context, [peer], options) => {
   const { client } = await context.running()
   const wanted = (options.count as number | undefined) ?? PINGS_DEFAULT

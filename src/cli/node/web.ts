@@ -1,4 +1,4 @@
-/** `web` opens the web app in a browser, logged in. */
+/** The `web` command, which opens the web app in a browser and logs the user in. */
 import { spawn } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { rmSync, writeFileSync } from 'node:fs'
@@ -9,9 +9,16 @@ import type { ApiClient } from '../../client/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { linesForOthers } from './for-others.js'
 
-/** A browser that starts on a busy machine needs this long. */
+/**
+ * How long to wait for the browser to use the login link. A browser can take this long to start on
+ * a busy machine.
+ */
 const OPEN_MS = 20_000
 
+/**
+ * Implements `web`: creates a single-use login link, and opens it in a browser or prints it.
+ * `--lan` and `--no-lan` turn access from the local network on and off.
+ */
 export const web: CliCommand = async (context, _args, options) => {
   context.refuseDevice('web')
   const { lan, print = false } = options as { lan?: boolean; print?: boolean }
@@ -47,7 +54,7 @@ export const web: CliCommand = async (context, _args, options) => {
       context.line(url)
     }
   } finally {
-    // Ends the calls. The logins stay valid.
+    // Cancel the streaming calls. The login links remain valid.
     call.abort()
     call.dispose()
   }
@@ -59,7 +66,7 @@ async function newLogin({ access }: Pick<ApiClient, 'access'>, signal: AbortSign
   return { url, expires, used: () => events.next() }
 }
 
-/** Whether a browser can open a window here. */
+/** Checks whether a graphical desktop is available for opening a browser. */
 function hasDesktop({ io: { env } }: CommandContext): boolean {
   if (process.platform !== 'linux') return true
   return Boolean(env.DISPLAY || env.WAYLAND_DISPLAY)
@@ -71,11 +78,11 @@ const OPENERS: Partial<Record<NodeJS.Platform, readonly string[]>> = {
 }
 
 /**
- * Resolves to whether a browser has used the login.
+ * Opens a login link in the default browser, and resolves to true if the browser used it.
  *
- * The browser gets a file that leads to the address, because other users of this machine can read
- * the arguments of a program. The file is in the home directory, because browsers that are
- * installed as a snap can read neither hidden folders nor `/tmp`.
+ * The browser is given a file that redirects to the link, because other users of this machine can
+ * read a process's arguments. The file is placed in the home directory, because browsers installed
+ * as snaps can't read hidden folders or `/tmp`.
  */
 async function openBrowser(
   { signal, io: { env } }: CommandContext,

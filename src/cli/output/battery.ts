@@ -1,4 +1,4 @@
-/** Finds out whether this machine is a laptop. */
+/** Detects whether this machine is a laptop. */
 import { execFile } from 'node:child_process'
 import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -8,7 +8,7 @@ const POWER_SUPPLIES = '/sys/class/power_supply'
 const COMMAND_MS = 5_000
 
 /**
- * Whether this machine runs on a battery of its own. False if that can't be found out.
+ * Checks whether this machine has a built-in battery. Returns false if that can't be determined.
  *
  * @param supplies the folder in which Linux lists the power supplies
  */
@@ -18,7 +18,8 @@ export async function hasBattery(supplies = POWER_SUPPLIES): Promise<boolean> {
       return (await outputOf('pmset', ['-g', 'batt'])).includes('InternalBattery')
     }
     if (process.platform === 'win32') {
-      // 2 means "mobile". A list of batteries would also contain the UPS of a server.
+      // PCSystemType 2 means "mobile". Listing the batteries instead would also find a server's
+      // UPS.
       const script = '(Get-CimInstance Win32_ComputerSystem).PCSystemType'
       return (await outputOf('powershell', ['-NoProfile', '-Command', script])).trim() === '2'
     }
@@ -28,7 +29,7 @@ export async function hasBattery(supplies = POWER_SUPPLIES): Promise<boolean> {
           (text) => text.trim(),
           () => '',
         )
-      // The battery of a mouse has the scope "Device".
+      // Ignore the batteries of peripherals such as mice, which have the scope "Device".
       if ((await read('type')) === 'Battery' && (await read('scope')) !== 'Device') return true
     }
     return false

@@ -1,4 +1,7 @@
-/** Whether a disk only counts as full because its file system reports no size, and it has no capacity. */
+/**
+ * Checks whether a disk is marked as full only because its file system reports no size and no
+ * capacity is configured.
+ */
 export function hasUnknownSize(disk: { state: string; capacityBytes: number }): boolean {
   return disk.state === 'full' && disk.capacityBytes === 0
 }

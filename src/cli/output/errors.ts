@@ -1,4 +1,4 @@
-/** Formats errors: one line and a hint, or JSON. */
+/** Formats errors for stderr, either as one line plus a hint or as JSON. */
 import { homedir } from 'node:os'
 import { sep } from 'node:path'
 import type { CommanderError } from 'commander'
@@ -12,12 +12,12 @@ export const EXIT_INTERRUPTED = 130
 export interface ReportStyle {
   json: boolean
   colors: boolean
-  /** Adds the error's code and the stack trace: `--log-level debug`. */
+  /** Whether to include the error code and stack trace, as with `--log-level debug`. */
   stack: boolean
   hints?: HintContext
 }
 
-/** Returns the text that is written to stderr for an error, with a newline at the end. */
+/** Formats an error for stderr, including the trailing newline. */
 export function reportOf(thrown: unknown, style: ReportStyle): string {
   const error = toDpsError(thrown)
   const { code, reason, message } = error
@@ -42,8 +42,8 @@ function stackOf(error: Error): string {
 }
 
 /**
- * The node did not stop cleanly. This error is reported even after a signal. Other errors after a signal are
- * consequences of the interruption and are not reported.
+ * An error that means the node did not shut down cleanly. It is reported even after a signal,
+ * unlike other errors, which are then treated as consequences of the interruption.
  */
 export class StopError extends DpsError {
   constructor(cause: unknown) {
@@ -52,12 +52,15 @@ export class StopError extends DpsError {
   }
 }
 
-/** An error in the command line. The exit code is 2. */
+/** Creates the error for an invalid command line, which has exit code 2. */
 export function usageError(message: string, hint?: string): DpsError {
   return new DpsError('INVALID_ARGUMENT', message, hint === undefined ? {} : { hint })
 }
 
-/** Converts an error of commander. `path` is the command, for example `dps-node swarm`. */
+/**
+ * Converts a Commander parsing error into a usage error with a hint. `path` is the command whose
+ * help the hint points to, for example `dps-node swarm`.
+ */
 export function fromCommander(error: CommanderError, path: string): DpsError {
   const [first = '', ...rest] = error.message.replace(/^error: /, '').split('\n')
   const suggestion = /^\(Did you mean (.*)\?\)$/.exec(rest.join(' ').trim())

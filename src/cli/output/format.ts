@@ -1,9 +1,9 @@
-/** Formats numbers and text for people. */
+/** Formats numbers, times and tables as human-readable text. */
 import { plural as count, grouped, humanBytes } from '../../base/index.js'
 
 export { count, grouped, humanBytes }
 
-/** `4s`, `3m 05s`, `2h 10m`, `3d 4h`. */
+/** Formats a duration in milliseconds, for example as `4s`, `3m 05s`, `2h 10m` or `3d 4h`. */
 export function humanTime(ms: number): string {
   const seconds = Math.round(ms / 1000)
   if (seconds < 60) return `${seconds}s`
@@ -19,26 +19,31 @@ function two(value: number): string {
 }
 
 /**
- * A time on this machine with its offset: `2026-12-22 13:04:25+01:00`, or `2026-12-22 12:04:25Z` in UTC. Commands
- * accept it as input, too.
+ * Formats a time in the local time zone with its offset, for example `2026-12-22 13:04:25+01:00`,
+ * or `2026-12-22 12:04:25Z` in UTC. Commands also accept this format as input.
  *
- * @param time milliseconds since the epoch, or a time in ISO 8601
+ * @param time milliseconds since the Unix epoch, or an ISO 8601 time
  */
 export function localTime(time: number | string): string {
   return `${localText(time).slice(0, 19)}${offsetAt(time)}`
 }
 
-/** The same without seconds. */
+/**
+ * Formats a local time with its offset but without seconds, for example `2026-12-22 13:04+01:00`.
+ */
 export function localMinute(time: number | string): string {
   return `${localText(time).slice(0, 16)}${offsetAt(time)}`
 }
 
-/** The day on this machine: `2026-12-22`. */
+/** Formats a date in the local time zone, for example `2026-12-22`. */
 export function localDay(time: number | string): string {
   return localText(time).slice(0, 10)
 }
 
-/** In UTC, this would be the text of the local time. `toLocaleString` is slow at its first call. */
+/**
+ * Formats a local time by shifting it by the zone offset and printing it as UTC. This avoids
+ * `toLocaleString`, whose first call is slow.
+ */
 function localText(time: number | string): string {
   const date = new Date(time)
   const local = new Date(date.getTime() - date.getTimezoneOffset() * 60_000)
@@ -53,7 +58,7 @@ function offsetAt(time: number | string): string {
   return `${minutes < 0 ? '-' : '+'}${two(size / 60)}:${two(size % 60)}`
 }
 
-/** `1 entry`, `2 entries`. */
+/** Formats a number of entries, for example `1 entry` or `2 entries`. */
 export function entries(value: number): string {
   return count(value, 'entry', 'entries')
 }
@@ -65,15 +70,15 @@ export interface Transferred {
   elapsedMs: number
 }
 
-/** `31 files, 1.5 GiB (12.0 MiB new) in 2m 05s`. */
+/** Summarizes a transfer, for example `31 files, 1.5 GiB (12.0 MiB new) in 2m 05s`. */
 export function transferred({ files, sizeBytes, newBytes, elapsedMs }: Transferred): string {
   const news = newBytes === 0 ? 'nothing new' : `${humanBytes(newBytes)} new`
   return `${count(files, 'file')}, ${humanBytes(sizeBytes)} (${news}) in ${humanTime(elapsedMs)}`
 }
 
 /**
- * Escapes control characters in text that comes from elsewhere, such as file names and messages of peers.
- * They could move the cursor, imitate other lines or change colours.
+ * Escapes control characters in untrusted text, such as file names and messages from peers. They
+ * could otherwise move the cursor, fake other lines of output or change colors.
  */
 export function shown(text: string): string {
   let result = ''
@@ -81,7 +86,10 @@ export function shown(text: string): string {
   return result
 }
 
-/** C0 and C1 controls, line separators, and characters that change the direction of the text. */
+/**
+ * Checks whether a code point is a C0 or C1 control, a line separator or a bidirectional text
+ * control.
+ */
 function isUnsafe(code: number): boolean {
   if (code < 0x20 || (code >= 0x7f && code <= 0x9f)) return true
   return (code >= 0x2028 && code <= 0x202e) || (code >= 0x2066 && code <= 0x2069)
@@ -93,7 +101,10 @@ function escaped(char: string): string {
   return `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`
 }
 
-/** Aligns the cells of all rows in columns. `right` lists the columns that are aligned to the right. */
+/**
+ * Formats rows as lines with aligned columns. `right` lists the indexes of the right-aligned
+ * columns.
+ */
 export function columns(
   rows: readonly (readonly string[])[],
   right: readonly number[] = [],
@@ -115,12 +126,12 @@ export function columns(
   )
 }
 
-/** A cell is not shortened below this length, because it would be useless. */
+/** Minimum width to which the elastic column is truncated. Anything shorter would be unreadable. */
 const ELASTIC_CHARS_MIN = 8
 
 /**
- * As {@link columns}, but no row is longer than `width`. The column `elastic` is shortened first, then the end
- * of the row.
+ * Formats rows with {@link columns}, limiting each line to `width` characters. The column at index
+ * `elastic` is truncated first, and then the end of the line.
  */
 export function fittedColumns(
   rows: readonly (readonly string[])[],
@@ -140,10 +151,16 @@ function cut(text: string, length: number): string {
   return text.length <= length ? text : `${text.slice(0, length - 1)}…`
 }
 
-/** The first 8 characters are the same in all peer ids. 4 more distinguish millions of peers. */
+/**
+ * Minimum length of a shortened peer id. The first 8 characters are the same in all peer ids, and 4
+ * more distinguish millions of peers.
+ */
 const PREFIX_CHARS = 12
 
-/** Shortens peer ids to prefixes that have the same length and are all different. */
+/**
+ * Returns a function that shortens peer ids to prefixes of equal length that are unique among
+ * `peerIds`.
+ */
 export function peerPrefixes(peerIds: readonly string[]): (peerId: string) => string {
   const different = new Set(peerIds)
   let length = PREFIX_CHARS
@@ -151,7 +168,7 @@ export function peerPrefixes(peerIds: readonly string[]): (peerId: string) => st
   return (peerId) => peerId.slice(0, length)
 }
 
-/** For example `/a, /b and 20 more`. */
+/** Formats a few examples and the number of remaining items, for example `/a, /b and 20 more`. */
 export function someOf(examples: readonly string[], total: number): string {
   const more = total - examples.length
   return examples.map(shown).join(', ') + (more > 0 ? ` and ${grouped(more)} more` : '')

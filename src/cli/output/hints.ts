@@ -1,36 +1,43 @@
 /**
- * Completes hints, so that every command in them can be pasted and works.
+ * Completes the commands in error hints, so that the user can paste and run them.
  *
- * The code that throws an error also writes its hint, but doesn't know the command line or which node it was for.
- * So a hint contains, after a colon, a command or an option for the command that failed:
+ * The code that throws an error also writes its hint, but it doesn't know the command line or the
+ * target node. A hint therefore contains, after a colon, either a command or an option for the
+ * command that failed:
  *
- *     start one with: dps-node           is written as the user called it, with the data directory or the node
- *     overwrite it with: --force         becomes the whole command line, with this option
+ *     start one with: dps-node           uses the program name as typed, plus --data-dir or --node
+ *     overwrite it with: --force         expands to the full command line with this option added
  *
- * A clause is left out if the command that failed doesn't have the option. `test/cli/hints.test.ts` parses the
- * commands of all hints in the source code.
+ * A clause is dropped if the failed command doesn't have the option. `test/cli/hints.test.ts`
+ * checks that the commands in all hints in the source code can be parsed.
  */
 import { type CommandForm, completeCommands, PLAIN_FORM, shellWord } from '../../base/index.js'
 
 /** Describes the command that failed. */
 export interface HintContext extends CommandForm {
-  /** The arguments, without the name of the program. */
+  /** The command-line arguments, without the program name. */
   argv: readonly string[]
   hasOption(flag: string): boolean
 }
 
-/** For hints without a command line. Nothing is added or left out. */
+/** A context for hints that have no command line. It leaves hints unchanged. */
 export const NO_CONTEXT: HintContext = { ...PLAIN_FORM, argv: [], hasOption: () => true }
 
-/** A clause that ends with an option. The user replaces a value in capitals (`-o OUT`). */
+/**
+ * Matches a hint clause that ends with an option. An upper-case value (`-o OUT`) is a placeholder
+ * for the user to fill in.
+ */
 const OPTION = /(^|; |, or )([^;:]*: )(--?[a-z][\w-]*)( \/?\w+)?(?=$|; |, )/g
 
-/** Returns the options in a hint that are for the command that failed. */
+/** Returns the options that a hint suggests adding to the failed command. */
 export function optionsIn(hint: string): string[] {
   return [...hint.matchAll(OPTION)].map((match) => match[3]!)
 }
 
-/** Returns undefined if no part of the hint applies to the command that failed. */
+/**
+ * Expands the commands and options in a hint into complete command lines. Returns undefined if no
+ * part of the hint applies to the failed command.
+ */
 export function completeHint(hint: string, context: HintContext): string | undefined {
   const withOptions = hint.replace(
     OPTION,

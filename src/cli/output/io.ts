@@ -1,4 +1,7 @@
-/** The streams, environment and signals of the process. Tests pass their own. */
+/**
+ * An abstraction over the process's streams, environment and signals, so that tests can supply
+ * their own.
+ */
 import type { Readable, Writable } from 'node:stream'
 import { DpsError, isSingleExecutable, toDpsError } from '../../base/index.js'
 import { calledAs, isStartedByNpm } from './called-as.js'
@@ -13,29 +16,37 @@ export interface Io {
   stderr: OutStream
   env: Readonly<Record<string, string | undefined>>
   cwd: string
-  /** The words with which the user has called this program, for example `npx dps-node`. */
+  /** The command that the user typed to start this program, for example `npx dps-node`. */
   program: string
-  /** Calls `listener` on each signal that asks the process to end. The returned function removes it. */
+  /** Registers `listener` for termination signals. Returns a function that unregisters it. */
   onSignal(listener: (signal: NodeJS.Signals) => void): () => void
-  /** Ends the process at once, after the second signal. */
+  /** Exits the process immediately. Called when a second signal arrives. */
   exit(code: number): void
-  /** See {@link applyRuntimeOptions}. Absent if the command doesn't have the process to itself. */
+  /**
+   * Restarts the process with memory options; see {@link applyRuntimeOptions}. Absent if the
+   * command shares its process with other code.
+   */
   applyRuntimeOptions?(options: RuntimeOptions, signal: AbortSignal): Promise<boolean>
-  /** Whether this machine is a laptop. */
+  /** Checks whether this machine is a laptop. */
   hasBattery(): Promise<boolean>
 }
 
-/** Windows has no SIGTERM. It sends SIGHUP when the console window is closed, and SIGBREAK for Ctrl+Break. */
+/**
+ * The signals that ask the process to stop. Windows has no SIGTERM; it sends SIGHUP when the
+ * console window is closed, and SIGBREAK for Ctrl+Break.
+ */
 const STOP_SIGNALS =
   process.platform === 'win32' ? ['SIGINT', 'SIGHUP', 'SIGBREAK'] : ['SIGINT', 'SIGTERM']
 
+/** Returns the {@link Io} of the real process. */
 export function processIo(): Io {
   const launchEnv = { ...process.env }
-  // Node.js undoes `nohup`, which also directs all output away from the terminal.
+  // Node.js resets the SIGHUP handling set by `nohup`. Ignore the signal if no output goes to a
+  // terminal, which is the case under `nohup`.
   if (process.platform !== 'win32' && !process.stdout.isTTY && !process.stderr.isTTY)
     process.on('SIGHUP', () => {})
   return {
-    // Most commands read no input, and the stream takes a while to create.
+    // Create stdin lazily, because that is slow and most commands read no input.
     get stdin() {
       return process.stdin
     },
@@ -62,10 +73,16 @@ export function processIo(): Io {
   }
 }
 
-/** A signal that follows another one within this time is taken for npm's copy of it. */
+/**
+ * A signal that arrives within this time of the previous one is assumed to be a duplicate forwarded
+ * by npm.
+ */
 const ECHO_MS = 1000
 
-/** Ctrl-C reaches both this process and npm, which passes it on. A second signal would end the node uncleanly. */
+/**
+ * Wraps a signal listener so that it ignores duplicates. Ctrl-C reaches both this process and npm,
+ * which forwards it, and a second signal would force an unclean shutdown.
+ */
 export function withoutEchoes(
   listener: (signal: NodeJS.Signals) => void,
   nowMs = () => performance.now(),
@@ -78,26 +95,35 @@ export function withoutEchoes(
   }
 }
 
-/** Error codes of a pipe that nobody reads any more. */
+/** The error codes that mean the reading end of a pipe has been closed. */
 const READER_GONE_CODES = ['EPIPE', 'ECONNRESET', 'EOF', 'ERR_STREAM_DESTROYED']
 
 /**
- * An output stream that can end early. After an error, `closed` is true and further output is dropped.
- * If the reader has ended (`dps-node ls | head`), that is no failure. Any other error, for example a full disk
- * behind `> file`, is in {@link failure}.
+ * An output stream that may close early. After an error, `closed` is true and further output is
+ * discarded. A reader that has exited (`dps-node ls | head`) is not a failure. Any other error,
+ * such as a full disk with `> file`, is stored in {@link failure}.
  */
 export class Output {
   closed = false
   failure: DpsError | undefined
-  /** If false, an error other than the end of the reader only drops the output, and the command goes on. */
+  /**
+   * Whether a write error fails the command. If false, the output is discarded and the command
+   * continues, unless the reader has closed the pipe.
+   */
   isEssential = true
   readonly #stream: OutStream
   #wake: (() => void) | undefined
 
-  /** @param onClosed called once after an error, with the failure unless the reader has ended */
+  /**
+   * Wraps a stream and watches it for errors.
+   *
+   * @param onClosed called once after an error. It receives the failure, or nothing if the reader
+   *   closed the pipe
+   */
   constructor(stream: OutStream, onClosed: (failure?: DpsError) => void = () => {}) {
     this.#stream = stream
-    // Never removed, because an error without a listener would end the process with a stack trace.
+    // This listener is never removed, because an unhandled stream error would crash the process
+    // with a stack trace.
     stream.on('error', (error: NodeJS.ErrnoException) => {
       if (this.closed) return
       this.closed = true
@@ -112,25 +138,34 @@ export class Output {
     })
   }
 
+  /** Whether the stream is a terminal. */
   get isTTY(): boolean {
     return this.#stream.isTTY === true
   }
 
+  /** The terminal's width in characters, or 80 if it is unknown. */
   get columns(): number {
     // Some terminals report a width of 0.
     return this.#stream.columns || 80
   }
 
-  /** Doesn't wait. For small amounts, which the stream buffers. */
+  /**
+   * Writes without waiting for the stream to drain. Use it only for small amounts, which the stream
+   * buffers.
+   */
   write(data: string | Uint8Array): void {
     if (!this.closed) this.#stream.write(data)
   }
 
+  /** Writes text followed by a newline, without waiting for the stream to drain. */
   line(text: string): void {
     this.write(`${text}\n`)
   }
 
-  /** Writes, then waits until the stream accepts more. */
+  /**
+   * Writes with backpressure: if the stream's buffer is full, waits until it drains or the stream
+   * closes.
+   */
   async writeSlowly(data: string | Uint8Array): Promise<void> {
     if (this.closed || this.#stream.write(data)) return
     await new Promise<void>((resolve) => {
@@ -144,7 +179,7 @@ export class Output {
     })
   }
 
-  /** Resolves when all output is written, or the stream is closed. */
+  /** Waits until all buffered output has been written, or the stream has closed. */
   async flush(): Promise<void> {
     if (this.closed) return
     await new Promise<void>((resolve) => {

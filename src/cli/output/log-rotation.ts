@@ -2,16 +2,21 @@
 import { copyFileSync, statSync, truncateSync } from 'node:fs'
 import { MINUTE_MS } from '../../base/index.js'
 
-/** Names the file to which the output of this process is appended. */
+/**
+ * The environment variable that holds the path of the log file to which this process's output is
+ * appended.
+ */
 export const LOG_FILE_VARIABLE = 'DPS_ROTATE_LOG'
 export const LOG_BYTES_MAX = 10_000_000
 
 /**
- * Looks at the file that {@link LOG_FILE_VARIABLE} names, now and each minute. From 10 MB on, its content moves to
- * `<file>.1`. The file itself stays, because other processes append to it too. If the disk has no room for the copy, the
- * content is dropped. After any other failure it stays until the next look.
+ * Starts rotating the log file given by {@link LOG_FILE_VARIABLE}, checking it now and then once a
+ * minute. At 10 MB, the file is copied to `<file>.1` and truncated. It isn't renamed, because other
+ * processes append to it too. If there is not enough free space for the copy, the content is
+ * discarded. After any other failure, the file is left for the next check.
  *
- * @param env loses the variable, so that no child process does the same
+ * @param env the environment; the variable is deleted from it so that child processes don't also
+ *   rotate the file
  */
 export function rotateLog(env: NodeJS.ProcessEnv): void {
   const path = env[LOG_FILE_VARIABLE]
@@ -28,7 +33,7 @@ export function rotateLog(env: NodeJS.ProcessEnv): void {
       }
       truncateSync(path)
     } catch {
-      // The only place to report this is the file itself.
+      // Ignore the error, because the only place to report it is the log file itself.
     }
   }
   look()

@@ -1,19 +1,27 @@
-/** A progress bar on stderr: bytes, rate, time left. Prints nothing if stderr is not a terminal. */
+/**
+ * A progress bar on stderr that shows bytes, rate and remaining time. It prints nothing if stderr
+ * is not a terminal.
+ */
 import { type Clock, systemClock } from '../../base/index.js'
 import { grouped, humanBytes, humanTime } from './format.js'
 import type { Output } from './io.js'
 
 export interface ProgressBarInit {
   enabled: boolean
-  /** Colours the bar. */
+  /** Whether to draw the bar in color. */
   colors: boolean
   clock?: Clock
 }
 
-// The rate is the average over this time: long enough to be steady, short enough to show a stall.
+// The rate is averaged over this window, which is long enough to be steady and short enough to
+// reveal a stall.
 const WINDOW_MS = 10_000
 const REDRAW_MS = 100
 
+/**
+ * Draws a single-line progress indicator that is updated in place. It draws nothing unless it is
+ * enabled.
+ */
 export class ProgressBar {
   readonly enabled: boolean
   readonly #out: Output
@@ -31,13 +39,13 @@ export class ProgressBar {
     this.#clock = init.clock ?? systemClock
   }
 
-  /** Begins a new step: sets its label and resets the rate. */
+  /** Starts a new step by setting its label and resetting the rate. */
   start(label: string): void {
     this.#label = label
     this.#samples = []
   }
 
-  /** Shows a text while there is nothing to count. */
+  /** Shows a status message in place of the bar, for steps whose progress can't be measured. */
   waiting(text: string): void {
     if (!this.enabled) return
     this.#visible = true
@@ -45,11 +53,11 @@ export class ProgressBar {
   }
 
   /**
-   * Draws at most ten times a second.
+   * Records progress and redraws the bar, at most ten times per second.
    *
-   * @param totalBytes 0 if unknown
-   * @param freeBytes the part of `doneBytes` that was here already. It doesn't count for the rate, so that the
-   *   time left is also right for a resumed transfer
+   * @param totalBytes the total size, or 0 if unknown
+   * @param freeBytes the part of `doneBytes` that didn't have to be transferred. It is excluded
+   *   from the rate, so that the remaining time is accurate for a resumed transfer
    */
   update(doneBytes: number, totalBytes: number, extra = '', freeBytes = 0): void {
     if (!this.enabled) return
@@ -64,7 +72,10 @@ export class ProgressBar {
     this.#out.write(`\r${this.render(doneBytes, totalBytes, extra)}\x1b[K`)
   }
 
-  /** As {@link update}, for work that is not counted in bytes, for example chunks to verify. */
+  /**
+   * Shows progress as a count of items, such as chunks to verify. It is throttled in the same way
+   * as {@link update}.
+   */
   updateCount(done: number, total: number, noun: string): void {
     if (!this.enabled) return
     const nowMs = this.#clock.monotonicMs()
@@ -75,6 +86,10 @@ export class ProgressBar {
     this.#out.write(`\r${this.#label} ${grouped(done)}${of} ${noun}\x1b[K`)
   }
 
+  /**
+   * Returns the progress line (label, bar, bytes, rate and remaining time), shortened to fit the
+   * terminal's width.
+   */
   render(doneBytes: number, totalBytes: number, extra: string): string {
     const rate = this.#rate()
     const parts = [this.#label]
@@ -90,15 +105,15 @@ export class ProgressBar {
       parts.push(`${humanTime(((totalBytes - doneBytes) / rate) * 1000)} left`)
     }
     if (extra !== '') parts.push(extra)
-    // Parts at the end are dropped until the line fits, because a wrapped line can't be redrawn in place.
+    // Drop trailing parts until the line fits, because a wrapped line can't be redrawn in place.
     const limit = this.#out.columns - 1
     while (parts.length > 1 && parts.join('  ').length > limit) parts.pop()
     const text = parts.join('  ').slice(0, limit)
-    // Colours are added last, because they take no columns.
+    // Add colors last, because escape codes take up no columns.
     return this.#colors ? text.replace(/\[([=> ]+)\]/, '[\x1b[36m$1\x1b[0m]') : text
   }
 
-  /** Removes the bar, so that a line can be printed in its place. */
+  /** Erases the bar, so that a line can be printed in its place. */
   clear(): void {
     if (!this.#visible) return
     this.#visible = false

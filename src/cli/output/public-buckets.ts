@@ -1,4 +1,4 @@
-/** Shows what anybody may do in a bucket. */
+/** Formats the anonymous access permissions of public S3 buckets. */
 
 import type { StatusResponse } from '../../contract/index.js'
 import { shown } from './format.js'
@@ -7,11 +7,15 @@ type PublicBucket = StatusResponse['publicBuckets'][number]
 
 const PATTERNS_SHOWN = 3
 
+/** Converts a public bucket's permissions to the object printed with `--json`. */
 export function publicJson({ path, read, list, upload, remove, hasPublicObjects }: PublicBucket) {
   return { path, read, list, upload, remove, hasPublicObjects }
 }
 
-/** For example `read everything; upload inbox/*`. */
+/**
+ * Describes what anonymous clients may do in a bucket, for example
+ * `read everything; upload inbox/*`.
+ */
 export function rightsOf({ read, list, upload, remove, hasPublicObjects }: PublicBucket): string {
   const rights = Object.entries({ read, list, upload, delete: remove })
     .filter(([, patterns]) => patterns.length > 0)

@@ -1,26 +1,42 @@
 /**
- * The memory options of V8 and glibc for the processes that run for a long time. Both read them only when a process
- * starts, so child processes get them in their environment, and `start` executes itself again with them. That works in
- * the same way for the executable, for npm and for a service. See docs/decisions/0110-memory-budget.md.
+ * Memory options of V8 and glibc for long-running processes. Both read their options only at
+ * process startup, so child processes receive them in their environment, and `start` re-executes
+ * itself with them. This works the same way for the executable, for npm and for a service. See
+ * docs/decisions/0110-memory-budget.md.
  */
 import { isSingleExecutable } from '../../base/index.js'
 import { findExecve } from '../../observability/index.js'
 
 const MIB = 2 ** 20
-/** V8's young generation is two semi-spaces, and as much as a third for large objects. */
+/**
+ * Size of V8's young generation, in semi-spaces: two semi-spaces, plus the same size again for
+ * large objects.
+ */
 const SEMI_SPACES = 3
 
-/** Marks the restarted process, and holds the flags that were added to its `NODE_OPTIONS`. */
+/**
+ * The environment variable that marks a re-executed process. It holds the flags that were added to
+ * its `NODE_OPTIONS`.
+ */
 const ADDED_FLAGS_VARIABLE = '_DPS_ADDED_FLAGS'
 
 export interface RuntimeOptions {
-  /** The largest size of one semi-space, in whole MiB. Node.js 24 would let each grow to 64 MiB. */
+  /**
+   * Maximum size of one semi-space, in bytes. It must be a multiple of 1 MiB. By default, Node.js
+   * 24 lets each grow to 64 MiB.
+   */
   semiSpaceBytes: number
-  /** The largest size of the whole JavaScript heap. The process aborts if it needs more. 0 leaves it to V8. */
+  /**
+   * Maximum size of the whole JavaScript heap, in bytes, or 0 for V8's default. The process aborts
+   * if it needs more.
+   */
   heapBytes: number
 }
 
-/** Returns the environment for a process with these options. Flags that the user has set in `NODE_OPTIONS` take precedence. */
+/**
+ * Returns the environment for a process with these options. Flags that the user has set in
+ * `NODE_OPTIONS` take precedence.
+ */
 export function runtimeEnvironment(
   env: NodeJS.ProcessEnv,
   options: RuntimeOptions,
@@ -28,7 +44,8 @@ export function runtimeEnvironment(
   return {
     ...env,
     NODE_OPTIONS: flagsOf(options) + (env.NODE_OPTIONS ?? ''),
-    // By default, glibc gives threads heaps of their own, and `malloc_trim` doesn't shrink the ends of those.
+    // By default, glibc gives threads their own arenas, which `malloc_trim` doesn't shrink at the
+    // top.
     MALLOC_ARENA_MAX: '1',
   }
 }
@@ -40,12 +57,14 @@ function flagsOf({ semiSpaceBytes, heapBytes }: RuntimeOptions): string {
 }
 
 /**
- * Makes this process run with the options. Unless it has them already, it executes its command line again under the
- * same process id, so this call doesn't return. Call it before the command has printed or changed anything.
+ * Applies the options to this process. Unless it already has them, the process re-executes its
+ * command line under the same process id, and this call doesn't return. Call it before the command
+ * has printed or changed anything.
  *
- * @param launchEnv the environment with which the process was started
- * @param signal aborted by a stop signal, which the restarted process wouldn't know of
- * @returns false if the options were not applied, as with Node.js 20 on macOS
+ * @param launchEnv the environment that the process was started with
+ * @param signal aborted by a stop signal, which cancels the restart because the new process
+ *   wouldn't know about it
+ * @returns false if the options could not be applied, as with Node.js 20 on macOS
  */
 export async function applyRuntimeOptions(
   launchEnv: NodeJS.ProcessEnv,
@@ -54,12 +73,13 @@ export async function applyRuntimeOptions(
 ): Promise<boolean> {
   const addedFlags = launchEnv[ADDED_FLAGS_VARIABLE]
   if (addedFlags !== undefined) {
-    // The programs that the node starts must not inherit its limits.
+    // Programs that the node starts must not inherit its limits.
     delete process.env[ADDED_FLAGS_VARIABLE]
     process.env.NODE_OPTIONS = (launchEnv.NODE_OPTIONS ?? '').replace(addedFlags, '')
     return true
   }
-  // A process manager would lose its IPC channel, and the options of a dynamic loader are unknown.
+  // Don't re-execute under a process manager, which would lose its IPC channel, or under a dynamic
+  // loader, whose options we don't know.
   if (process.send !== undefined || /\/ld[-.][^/]*$/.test(process.execPath)) return false
   const script = isSingleExecutable() ? [] : [...process.execArgv, process.argv[1]!]
   const args = [...script, ...process.argv.slice(2)]
@@ -68,17 +88,21 @@ export async function applyRuntimeOptions(
     [ADDED_FLAGS_VARIABLE]: flagsOf(options),
   }
   if (process.platform !== 'win32') await replaceProcess(args, env, signal)
-  // A waiting parent takes memory too, so it is only worth it for a limit.
+  // A waiting parent process uses memory too, so it is worthwhile only to enforce a heap limit.
   else if (options.heapBytes > 0) await runAsChild(args, env, signal)
   return false
 }
 
-/** Returns only if the process can't be replaced, or was asked to stop. */
+/**
+ * Replaces this process using `execve`. Returns only if that isn't possible, or if the process was
+ * asked to stop.
+ */
 async function replaceProcess(args: string[], env: NodeJS.ProcessEnv, signal: AbortSignal) {
   const execve = await findExecve()
   await deliverSignals()
   if (execve === undefined || signal.aborted) return
-  // A signal that a handler catches from now on would be lost. Without one, it ends the process.
+  // Remove the signal handlers, because a signal caught from now on would be lost. Without a
+  // handler, it terminates the process.
   const handlers = (['SIGINT', 'SIGTERM'] as const).map((name) => ({
     name,
     all: process.listeners(name),
@@ -88,7 +112,10 @@ async function replaceProcess(args: string[], env: NodeJS.ProcessEnv, signal: Ab
   for (const { name, all } of handlers) for (const handler of all) process.on(name, handler)
 }
 
-/** Stands in for `execve` on Windows. Ctrl-C reaches the child too, and it dies with its parent. */
+/**
+ * Emulates `execve` on Windows by running a child process and exiting with its status. The child
+ * also receives Ctrl-C, and dies with its parent.
+ */
 async function runAsChild(args: string[], env: NodeJS.ProcessEnv, signal: AbortSignal) {
   const { spawnSync } = await import('node:child_process')
   await deliverSignals()
@@ -97,7 +124,7 @@ async function runAsChild(args: string[], env: NodeJS.ProcessEnv, signal: AbortS
   if (child.error === undefined) process.exit(child.status ?? 1)
 }
 
-/** Waits for a whole turn of the event loop, in which the handlers of pending signals run. */
+/** Waits for one full event loop iteration, so that the handlers of pending signals run. */
 function deliverSignals(): Promise<void> {
   return new Promise((resolve) => setImmediate(() => setImmediate(resolve)))
 }

@@ -1,4 +1,4 @@
-/** The commands of `user` and `token`. */
+/** Defines the `user`, `token`, `share`, `quota` and `audit` commands. */
 import { Option } from 'commander'
 import { LINK_DAYS } from '../../base/index.js'
 import { durationArgument, sizeArgument, versionOption, wholeNumber } from '../options.js'
@@ -6,9 +6,10 @@ import type { Build } from './build.js'
 
 const ROLES = ['reader', 'writer', 'admin']
 
-/** Collects the values of an option that may be repeated. */
+/** Option parser that collects the values of a repeatable option into an array. */
 export const repeated = (value: string, previous: string[] = []) => [...previous, value]
 
+/** Registers the access control commands: `user`, `token`, `share`, `quota` and `audit`. */
 export function addAccessCommands({ program, act, leaf, group }: Build): void {
   const user = group('user', 'the people who may use the drive', 'user ls')
   const users = async () => await import('../access/users.js')
@@ -133,7 +134,8 @@ export function addAccessCommands({ program, act, leaf, group }: Build): void {
     )
       .addOption(maxSize())
       .addOption(maxFiles())
-      // `share` has options with the same names, and takes them first.
+      // The parent command `share` has options with the same names and parses them first, so copy
+      // their values.
       .hook('preAction', (set) => {
         for (const [name, value] of Object.entries(share.opts())) set.setOptionValue(name, value)
       }),

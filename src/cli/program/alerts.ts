@@ -1,7 +1,8 @@
-/** The commands of `alerts`. */
+/** Defines the `alerts` subcommands. */
 import { Argument } from 'commander'
 import type { Build } from './build.js'
 
+/** Registers the `alerts` subcommands, which configure email and webhook notifications. */
 export function addAlertCommands({ act, leaf, group }: Build): void {
   const alerts = group('alerts', 'get a mail or a webhook when something fails', 'alerts test')
   const add = (usage: string, doc: string, example: string) =>

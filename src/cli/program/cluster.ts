@@ -1,8 +1,12 @@
-/** The commands of `cluster`. */
+/** Defines the `cluster` subcommands. */
 
 import { durationArgument, nodeKindOptions, removalOptions, wholeNumber } from '../options.js'
 import type { Build } from './build.js'
 
+/**
+ * Registers the `cluster` subcommands, which manage membership, leadership, recovery and the
+ * certificate authority.
+ */
 export function addClusterCommands({ act, leaf, group }: Build): void {
   const cluster = group(
     'cluster',

@@ -1,11 +1,15 @@
-/** Generates completion scripts from the commands and options of the program. */
+/** Generates shell completion scripts from the program's commands and options. */
 import type { Command, Option } from 'commander'
 import { settingsTable } from '../../config/index.js'
 import { usageError } from '../output/errors.js'
 
 const SHELLS = ['bash', 'zsh', 'fish'] as const
 
-/** @throws INVALID_ARGUMENT for an unknown shell */
+/**
+ * Returns the completion script for bash, zsh or fish.
+ *
+ * @throws INVALID_ARGUMENT for any other shell
+ */
 export function completionFor(program: Command, shell: string): string {
   const nodes = nodesOf(program)
   switch (shell) {
@@ -26,21 +30,21 @@ export function completionFor(program: Command, shell: string): string {
 interface Flag {
   names: string[]
   takesValue: boolean
-  /** The possible values. If empty, file names are completed. */
+  /** The values to offer for the flag. If empty, file names are completed. */
   values: string[]
   doc: string
 }
 
 interface Node {
-  /** The words of the command. Empty for the program itself. */
+  /** The command's path, such as `['trash', 'ls']`. Empty for the program itself. */
   path: string[]
   children: { name: string; doc: string }[]
   flags: Flag[]
-  /** The possible arguments. If undefined, file names are completed. */
+  /** The arguments to offer for the command. If undefined, file names are completed. */
   operands: string[] | undefined
 }
 
-/** Returns the possible arguments of a command. Undefined if it takes file names. */
+/** Returns the arguments to offer for a command, or undefined if it takes file names. */
 function operandsOf(path: string): string[] | undefined {
   if (path === 'completion') return [...SHELLS]
   if (path === 'config get' || path === 'config set') return settingsTable().map(({ key }) => key)

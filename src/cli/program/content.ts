@@ -1,4 +1,7 @@
-/** The commands for content. Most of them take a CID or a path of the cluster. */
+/**
+ * Defines the commands that publish, read, pin and verify content. Most of them accept either a CID
+ * or a path in the drive.
+ */
 
 import { durationArgument, momentArgument, SettingOption, sizeArgument } from '../options.js'
 import type { Build } from './build.js'
@@ -12,7 +15,7 @@ const FROM =
 
 const AT = 'for a path: as it was in a block, at a time (2026-12-22 09:00), or some time ago (2d)'
 
-// Each of these three options makes the command use a temporary peer.
+// Each of these three options makes the command run as a temporary peer.
 const bootstrap = () =>
   new SettingOption(
     '--bootstrap <multiaddr>',
@@ -33,6 +36,10 @@ const noMdns = () =>
     "be a temporary peer that doesn't search the local network",
   )
 
+/**
+ * Registers the content commands: `publish`, `get`, `cat`, `ls`, `stat`, `du`, `pin`, `gc` and
+ * `verify`.
+ */
 export function addContentCommands({ program, act, leaf, group }: Build): void {
   act(
     leaf(

@@ -1,8 +1,12 @@
-/** The commands of `device`. */
+/** Defines the `device` subcommands. */
 import { durationArgument } from '../options.js'
 import { repeated } from './access.js'
 import type { Build } from './build.js'
 
+/**
+ * Registers the `device` subcommands, which invite, list and remove devices, and let this computer
+ * join or leave as one.
+ */
 export function addDeviceCommands({ act, leaf, group }: Build): void {
   const device = group('device', 'computers that use the drive, and are no members', 'device ls')
   const devices = async () => await import('../device/devices.js')

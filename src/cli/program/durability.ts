@@ -1,4 +1,4 @@
-/** The commands of `policy`, `node`, `disk` and `repair`, and `salvage`. */
+/** Defines the `policy`, `node`, `scrub`, `disk`, `rebalance`, `repair` and `salvage` commands. */
 
 import {
   durationArgument,
@@ -11,6 +11,10 @@ import {
 } from '../options.js'
 import type { Build } from './build.js'
 
+/**
+ * Registers the commands that manage redundancy and storage: `policy`, `node`, `scrub`, `disk`,
+ * `rebalance`, `repair` and `salvage`.
+ */
 export function addDurabilityCommands({ program, act, leaf, group }: Build): void {
   const durability = async () => await import('../cluster/durability.js')
   const policy = group('policy', 'how files are stored: copies or erasure coding', 'policy ls')
@@ -283,7 +287,8 @@ export function addDurabilityCommands({ program, act, leaf, group }: Build): voi
       'salvage /mnt/disk-a/.dps /mnt/disk-b/.dps --to rescued',
     ).requiredOption('--to <out>', 'the folder to write to'),
     async () => (await import('../content/salvage.js')).salvage,
-    // It needs no settings, so a corrupt `config.toml` must not stop it.
+    // Lenient, because `salvage` needs no settings and a corrupt `config.toml` must not prevent it
+    // from running.
     true,
   )
 }

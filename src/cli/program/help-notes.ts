@@ -1,9 +1,9 @@
 /**
- * The rules and limits that the help of a command shows below its options. Only a command line that asks for help
- * loads them. Other commands are named in double quotes.
+ * The rules and limits that a command's help shows below its options. This module is loaded only
+ * when help is requested. The notes refer to other commands in double quotes.
  */
 
-/** By the words of the command. */
+/** The help notes of each command, keyed by the command's full name, such as `policy set`. */
 export const HELP_NOTES: Readonly<Record<string, readonly string[]>> = {
   put: ['On a device, --ttl works only for single files.'],
   cp: [

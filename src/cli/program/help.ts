@@ -1,4 +1,7 @@
-/** The lists of commands: `--help` has those of daily use, and `help all` has all of them by subject. */
+/**
+ * Builds the command lists in the help. `--help` shows the everyday commands, and `help all` shows
+ * every command grouped by topic.
+ */
 import { Command, Help } from 'commander'
 import { isSingleExecutable } from '../../base/index.js'
 import { columns } from '../output/format.js'
@@ -16,7 +19,11 @@ const START_HERE = [
   ['cluster invite', 'let another machine join the drive, and keep copies'],
 ]
 
-/** @param program how the user has called this program */
+/**
+ * Returns the text of `--help`, which lists the everyday commands.
+ *
+ * @param program the command that the user ran this program with, such as `npx dps-node`
+ */
 export function firstHelp(program: string): string {
   const more = [
     [`${program} help all`, 'all commands, and the options that they share'],
@@ -39,7 +46,7 @@ export function firstHelp(program: string): string {
   ].join('\n')
 }
 
-/** The headings of `help all`, each with its commands. */
+/** Maps each heading of `help all` to the commands listed under it, separated by spaces. */
 export const SUBJECTS: Readonly<Record<string, string>> = {
   Files: 'put get cat ls stat du find mkdir mv cp rm expire events',
   'Earlier versions and backup': 'undo versions restore trash history purge vault salvage',
@@ -52,7 +59,10 @@ export const SUBJECTS: Readonly<Record<string, string>> = {
   Other: 'demo version completion help',
 }
 
-/** The text of `help all`. It also sorts the commands of the program into this order. */
+/**
+ * Returns the text of `help all`. As a side effect, it sorts the program's commands into the order
+ * of {@link SUBJECTS}.
+ */
 export function allHelp(program: Command): string {
   const lists = Object.entries(SUBJECTS).map(([title, names]) => [title, names.split(' ')] as const)
   for (const command of program.commands) {
@@ -65,7 +75,11 @@ export function allHelp(program: Command): string {
   return Command.prototype.helpInformation.call(program)
 }
 
-/** The notes of a command as a list. Empty if it has none. @param width in characters */
+/**
+ * Formats a command's help notes as a bulleted list. Returns an empty string if there are none.
+ *
+ * @param width the line width, in characters
+ */
 export function notesText(notes: readonly string[], width: number): string {
   const wrapped = notes.map((note) => new Help().boxWrap(note, width - 4))
   const items = wrapped.map((note) => `  - ${note.replaceAll('\n', '\n    ')}\n`)

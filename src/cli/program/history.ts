@@ -1,8 +1,12 @@
-/** The commands of `history`. */
+/** Defines the `purge` command and the `history` subcommands. */
 
 import { versionOption, wholeNumber } from '../options.js'
 import type { Build } from './build.js'
 
+/**
+ * Registers `purge` and the `history` subcommands, which inspect, verify, restore and export the
+ * signed history.
+ */
 export function addHistoryCommands({ program, act, leaf, group }: Build): void {
   act(
     leaf(

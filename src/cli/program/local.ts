@@ -1,8 +1,11 @@
-/** The commands `web`, `mount`, `umount`, `service` and `demo`. */
+/** Defines the `web`, `mount`, `umount`, `service` and `demo` commands. */
 import { Option } from 'commander'
 import { momentArgument, sizeArgument, wholeNumber } from '../options.js'
 import type { Build } from './build.js'
 
+/**
+ * Registers the commands that act on this machine: `web`, `mount`, `umount`, `service` and `demo`.
+ */
 export function addLocalCommands({ program, act, leaf, group }: Build): void {
   act(
     leaf(program, 'web', 'open the web app in a browser, logged in', 'web')

@@ -1,8 +1,12 @@
-/** The commands that take only paths of the namespace. Those that also accept CIDs are in `content.ts`. */
+/**
+ * Defines the commands that work on paths in the drive. Commands that read either a path or a CID
+ * are in `content.ts`.
+ */
 
 import { durationArgument, SettingOption, versionOption, wholeNumber } from '../options.js'
 import type { Build } from './build.js'
 
+/** Registers the file commands: `put`, `mkdir`, `mv`, `cp`, `find`, `rm`, `expire` and `events`. */
 export function addNamespaceCommands({ program, act, leaf }: Build): void {
   const namespace = async () => await import('../namespace/namespace.js')
   act(

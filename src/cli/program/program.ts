@@ -1,4 +1,25 @@
-/** Defines the commands with their arguments, options and help. Loads no large modules. */
+/**
+ * Builds the command-line parser: all commands with their arguments, options and help. The node,
+ * configuration and swarm commands are defined here, and the other groups in the neighbouring
+ * files.
+ *
+ * This module runs on every invocation, so it is designed to start quickly:
+ *
+ * - It must not import large modules. Each command only names a function that imports its handler,
+ *   so only the code of the command being run is loaded.
+ * - If the first word of the command line names a command, only that command is built. The
+ *   definitions of the others are applied to a no-op stub. `help`, `completion` and unknown words
+ *   build the full tree.
+ *
+ * Parsing is separate from execution. A command's action only passes an {@link Invocation} to the
+ * caller, which then runs the handler. Commander neither exits the process nor prints errors; it
+ * throws, and the caller reports the error. Tests and the documentation generator can therefore use
+ * the parser without running any command.
+ *
+ * `start` is the default command, so that a bare `dps-node` starts the node. A mistyped command
+ * therefore arrives as an argument of `start`, where it is intercepted to suggest the closest real
+ * command.
+ */
 
 import { Command, Option } from 'commander'
 import { FORMAT, OWN_STAMP } from '../../base/index.js'
@@ -35,15 +56,24 @@ export interface ProgramInit {
   out: Pick<Output, 'write' | 'columns'>
   colors: { out: boolean; err: boolean }
   invoke(invocation: Invocation): void
-  /** The first word of the command line. If it names a command, the others are left out. */
+  /** The first word of the command line. If it names a command, only that command is built. */
   first?: string | undefined
-  /** How the user has called the program. @default dps-node */
+  /**
+   * The command that the user ran this program with, as shown in the help.
+   *
+   * @default dps-node
+   */
   name?: string
-  /** `HELP_NOTES`. Without them, the help of a command has only its options and its example. */
+  /**
+   * The help notes (`HELP_NOTES`). If omitted, a command's help shows only its options and example.
+   */
   notes?: Readonly<Record<string, readonly string[]>> | undefined
 }
 
-/** Returns the command that argv names, for the hint "see: … --help". */
+/**
+ * Returns the full name of the command in `argv`, such as `dps-node trash ls`, for use in the hint
+ * "see: … --help".
+ */
 export function commandPath(program: Command, argv: readonly string[]): string {
   let path = 'dps-node'
   let at: Command = program
@@ -56,6 +86,10 @@ export function commandPath(program: Command, argv: readonly string[]): string {
   return path
 }
 
+/**
+ * Builds the Commander program. Parsing a command line with it calls `init.invoke` rather than
+ * running the command.
+ */
 export function buildProgram(init: ProgramInit): Command {
   const program = new Command(init.name ?? 'dps-node')
   const helpWidth = () => Math.min(init.out.columns, 100)
@@ -69,7 +103,7 @@ export function buildProgram(init: ProgramInit): Command {
     .showSuggestionAfterError()
     .configureOutput({
       writeOut: (text) => init.out.write(text),
-      // The code that catches usage errors prints them.
+      // Suppress Commander's error output, because the code that catches usage errors prints them.
       writeErr: () => {},
       getOutHelpWidth: helpWidth,
       getOutHasColors: () => init.colors.out,
@@ -105,7 +139,7 @@ export function buildProgram(init: ProgramInit): Command {
   }
   const group = (name: string, doc: string, example: string, parent = program): Command => {
     const command = leaf(parent, name, doc, example).helpCommand(false)
-    // The options may be those of the command that was meant.
+    // Accept unknown options, because they may belong to the subcommand that the user meant.
     command.allowExcessArguments().allowUnknownOption()
     command.action(() => {
       const path = pathOf(command)
@@ -149,17 +183,23 @@ export function buildProgram(init: ProgramInit): Command {
   return program
 }
 
-/** Commands that show the others. */
+/** Commands that list the other commands, and therefore need the full command tree. */
 const NEED_ALL = ['help', 'completion']
 
-/** Stands for a command that is left out. Each of its methods does nothing and returns it again. */
+/**
+ * Stub for a command that is not being built. Every method is a no-op that returns the stub, so
+ * chained calls still work.
+ */
 const LEFT_OUT: Command = new Proxy({} as Command, { get: () => () => LEFT_OUT })
 
 function exampleText(program: Command, example: string): string {
   return `\nExample:\n  $ ${program.name()} ${example}`
 }
 
-/** Returns a command with its arguments, as lists show it. The help of the command lists its options. */
+/**
+ * Formats a command's name and arguments for a command list. Options are omitted, because the
+ * command's own help lists them.
+ */
 function termOf(command: Command): string {
   const args = command.registeredArguments
     .filter((argument) => argument.name() !== UNEXPECTED)
@@ -170,7 +210,10 @@ function termOf(command: Command): string {
   return command.name() + args.join('')
 }
 
-/** Receives an unknown command, so that the error can suggest the nearest known one. */
+/**
+ * Name of the hidden argument of `start` that captures an unknown command, so that the error can
+ * suggest the closest known one.
+ */
 const UNEXPECTED = 'unexpected'
 
 function addStart({ program, act }: Build): void {
@@ -210,7 +253,8 @@ function addStart({ program, act }: Build): void {
     )
     .addOption(new SettingOption('--log-format <format>', 'log.format', 'pretty or json'))
   start.configureHelp({ showGlobalOptions: true, visibleArguments: () => [] })
-  // Before the options are checked, because they may be those of the command that was meant.
+  // Check for an unknown command before the options are validated, because they may belong to the
+  // command that the user meant.
   program.hook('preSubcommand', (_, command) => {
     const [given = 'start'] = program.args
     if (command !== start || given === 'start' || given.startsWith('-')) return

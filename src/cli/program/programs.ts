@@ -1,7 +1,8 @@
-/** The commands that give other programs access: `s3` and `connect`. */
+/** Defines the `s3` and `connect` commands, which give other programs access to the drive. */
 import type { Command } from 'commander'
 import type { Build } from './build.js'
 
+/** Registers `connect` and the `s3` subcommands, which manage access keys and public buckets. */
 export function addProgramCommands({ program, act, leaf, group }: Build): void {
   const withLimits = (command: Command) =>
     command

@@ -1,6 +1,7 @@
 /**
- * The commands that only read. Without a quorum they show this node's replica, and say so. All other commands fail then,
- * because they would base a change on an old state.
+ * The read-only commands. Without a quorum, they fall back to this node's replica and warn that it
+ * may be stale. All other commands fail without a quorum, because they would base a change on stale
+ * state.
  */
 export const READING_COMMANDS: ReadonlySet<string> = new Set([
   'status',
@@ -39,9 +40,15 @@ export const READING_COMMANDS: ReadonlySet<string> = new Set([
   's3 key ls',
 ])
 
-/** Without operands, these commands only show a setting. */
+/**
+ * Commands that are read-only when run without operands, in which case they only show a setting.
+ */
 const SHOWING_COMMANDS: ReadonlySet<string> = new Set(['trash keep'])
 
+/**
+ * Checks whether a command, run with these operands, is read-only and may therefore use a stale
+ * replica.
+ */
 export function onlyReads(name: string, operands: readonly string[]): boolean {
   return READING_COMMANDS.has(name) || (SHOWING_COMMANDS.has(name) && operands.length === 0)
 }

@@ -1,9 +1,10 @@
-/** The commands of `sync`. */
+/** Defines the `sync` subcommands. */
 import { type Command, Option } from 'commander'
 import { pastTime, sizeArgument, wholeNumber } from '../options.js'
 import { repeated } from './access.js'
 import type { Build } from './build.js'
 
+/** Registers the `sync` subcommands, which set up, run and inspect folder sync. */
 export function addSyncCommands({ act, leaf, group }: Build): void {
   const sync = group(
     'sync',
@@ -80,7 +81,7 @@ export function addSyncCommands({ act, leaf, group }: Build): void {
       'sync run --dry-run',
     )
       .option('--dry-run', 'show what would be done, and change nothing')
-      // A node or a device runs this for each pair.
+      // A node or device starts one process with this hidden option for each pair.
       .addOption(new Option('--serve <id>').hideHelp()),
     async () => (await import('../sync/run.js')).syncRun,
   )

@@ -1,12 +1,12 @@
-/** Finds the commands that a user may have meant by an unknown one. */
+/** Suggests the commands that the user may have meant when they type an unknown one. */
 import type { Command } from 'commander'
 import { type DpsError, shellWord } from '../../base/index.js'
 import { nearestOf } from '../../config/index.js'
 import { usageError } from '../output/errors.js'
 
 /**
- * Our commands, each with the words that other programs use for it. Inside a group, a command of one word is that of
- * the group: `user create` means `user add`.
+ * Maps each of our commands to the names that other programs use for it. Within a group, a one-word
+ * command refers to that group's subcommand, so `user create` suggests `user add`.
  */
 export const OTHER_NAMES: Readonly<Record<string, string>> = {
   put: 'add upload push store',
@@ -38,7 +38,8 @@ export const OTHER_NAMES: Readonly<Record<string, string>> = {
   config: 'settings configure',
   init: 'setup',
   share: 'link',
-  // These are near the names of commands that do the opposite.
+  // These words are spelled similarly to commands that do the opposite, so fuzzy matching would
+  // suggest the wrong one.
   'share rm': 'unshare',
   'pin rm': 'unpin unpublish',
   'sync rm': 'unsync',
@@ -50,9 +51,12 @@ export const OTHER_NAMES: Readonly<Record<string, string>> = {
 }
 
 /**
- * @param program with all of its commands
+ * Returns the usage error for an unknown command, with a hint that suggests the commands the user
+ * may have meant.
+ *
+ * @param program the program, built with all of its commands
  * @param known the words before the unknown one, for example `['cluster']`
- * @param rest the unknown word and those after it
+ * @param rest the unknown word and the words after it
  */
 export function unknownCommand(
   program: Command,
@@ -66,13 +70,13 @@ export function unknownCommand(
   }
   const all = meantBy(program, known, word)
   const flags = rest.filter((each) => each.startsWith('--')).map((flag) => flag.split('=')[0])
-  // If the options are those of some of these commands, the others were not meant.
+  // If the given options belong to some of the candidates, discard the other candidates.
   const fitting = all.filter(({ options }) => options.some(({ long }) => flags.includes(long)))
   const lines = (fitting.length > 0 ? fitting : all).map((command) => {
     const path = pathOf(command)
     const names = command.commands.map((child) => child.name())
     const isGroup = names.length > 0 && command.registeredArguments.length === 0
-    // A group can't be run without one of its commands.
+    // A group can't be run without a subcommand, so suggest its help instead.
     if (isHelp || (isGroup && !names.includes(rest[0] ?? ''))) return ['help', ...path]
     return [...path, ...rest.map(shellWord), ...(rest.length === 0 ? placeholders(command) : [])]
   })
@@ -83,7 +87,10 @@ export function unknownCommand(
   )
 }
 
-/** If no command has such a name, the word may be in a few descriptions. */
+/**
+ * Returns the hint to use when no command has a similar name. It points to the commands whose
+ * descriptions contain the word if there are at most three, and otherwise to the general help.
+ */
 function otherHint(program: Command, known: readonly string[], given: string): string {
   if (known.length > 0) return `see: dps-node ${known.join(' ')} --help`
   const word = given.toLowerCase()
@@ -94,12 +101,15 @@ function otherHint(program: Command, known: readonly string[], given: string): s
   return 'list all commands with: dps-node help all'
 }
 
-/** Returns the words of a command, for example `['trash', 'ls']`. */
+/** Returns the path of a command, for example `['trash', 'ls']`. */
 export function pathOf(command: Command): string[] {
   return command.parent === null ? [] : [...pathOf(command.parent), command.name()]
 }
 
-/** Exact names count more than near ones, and commands of the given group more than others. */
+/**
+ * Returns the commands that an unknown word most likely refers to. Exact names and aliases rank
+ * above fuzzy matches, and commands in the given group rank above all others.
+ */
 function meantBy(program: Command, known: readonly string[], given: string): Command[] {
   const word = given.toLowerCase()
   const all = commandsBelow(program)
@@ -122,11 +132,12 @@ function meantBy(program: Command, known: readonly string[], given: string): Com
   return choices.find((commands) => commands.length > 0) ?? []
 }
 
+/** Returns all subcommands of a command, recursively, in depth-first order. */
 export function commandsBelow(parent: Command): Command[] {
   return parent.commands.flatMap((command) => [command, ...commandsBelow(command)])
 }
 
-/** The required arguments in capitals, for example `TOKEN`. */
+/** Returns upper-case placeholders for a command's required arguments, for example `TOKEN`. */
 function placeholders({ registeredArguments }: Command): string[] {
   const required = registeredArguments.filter((argument) => argument.required)
   return required.map((argument) => argument.name().split('|').at(-1)!.toUpperCase())

@@ -1,4 +1,4 @@
-/** The commands of `vault`. */
+/** Defines the `vault` subcommands. */
 import { type Command, Option } from 'commander'
 import { durationArgument, pastTime, sizeArgument } from '../options.js'
 import type { Build } from './build.js'
@@ -49,6 +49,7 @@ function withChoice(command: Command): Command {
     .option('--snapshot <id>', 'this snapshot')
 }
 
+/** Registers the `vault` subcommands, which set up, run, check and restore encrypted backups. */
 export function addVaultCommands({ act, leaf, group }: Build): void {
   const vault = group(
     'vault',

@@ -1,8 +1,12 @@
-/** The commands `undo`, `versions`, `restore` and `trash`. */
+/** Defines the `undo`, `versions`, `restore` and `trash` commands. */
 
 import { versionOption } from '../options.js'
 import type { Build } from './build.js'
 
+/**
+ * Registers the commands for earlier versions and removed files: `undo`, `versions`, `restore` and
+ * `trash`.
+ */
 export function addVersionCommands({ program, act, leaf, group }: Build): void {
   const past = async () => await import('../namespace/past-versions.js')
   act(

@@ -1,4 +1,6 @@
-/** `connect` prints a configuration with which another program can use the files of the cluster. */
+/**
+ * The `connect` command, which prints a configuration that lets another program access the drive.
+ */
 import { DpsError, shellWord } from '../../base/index.js'
 import { plain } from '../access/folders.js'
 import { HOW_TO_LET_OTHERS_IN, reachableUrl } from '../access/shares.js'
@@ -8,9 +10,9 @@ import { usageError } from '../output/errors.js'
 import { createKey } from './s3-keys.js'
 
 interface Recipe<Access> {
-  /** The result of the command. */
+  /** Returns the configuration text that the command prints. */
   config(access: Access): string
-  /** How the program comes to trust the certificate of the cluster, which is in `ca.crt`. */
+  /** Instructions for making the program trust the cluster's certificate, saved as `ca.crt`. */
   trust: string
 }
 
@@ -19,7 +21,10 @@ interface S3Access {
   secret: string
   endpoint: string
   region: string
-  /** The bucket and the folder in it that the key is limited to: `photos/2026`. Empty: no limit. */
+  /**
+   * The bucket and folder that the key is restricted to, such as `photos/2026`. Empty if the key is
+   * unrestricted.
+   */
   prefix: string
   readOnly: boolean
 }
@@ -32,7 +37,8 @@ const S3_PROGRAMS: Record<string, Recipe<S3Access>> = {
   },
 
   rclone: {
-    // rclone tries to create the bucket before it writes, which the key for a folder inside it may not.
+    // rclone tries to create the bucket before writing, which a key that is restricted to a
+    // subfolder isn't allowed to do.
     config: ({
       id,
       secret,
@@ -67,13 +73,16 @@ function variablesOf({ id, secret, endpoint, region }: S3Access): Record<string,
     AWS_ACCESS_KEY_ID: id,
     AWS_SECRET_ACCESS_KEY: secret,
     AWS_ENDPOINT_URL: endpoint,
-    // Some of Amazon's SDKs read only the one, and some only the other.
+    // Set both variables, because each AWS SDK may read only one of them.
     AWS_REGION: region,
     AWS_DEFAULT_REGION: region,
   }
 }
 
-/** Sets environment variables: in PowerShell on Windows, and in a POSIX shell elsewhere. */
+/**
+ * Returns shell commands that set environment variables, for PowerShell on Windows and for a POSIX
+ * shell elsewhere.
+ */
 function assignments(variables: Record<string, string>): string {
   const lineOf = ([name, value]: [string, string]) =>
     process.platform === 'win32'
@@ -83,12 +92,12 @@ function assignments(variables: Record<string, string>): string {
 }
 
 interface DavAccess {
-  /** Ends with a slash. */
+  /** The WebDAV URL, with a trailing slash. */
   address: string
   token: string
 }
 
-/** The node accepts any name with a token. */
+/** The user name for WebDAV logins. The node accepts any name when the password is a token. */
 const USER = 'dps'
 
 const DAV_PROGRAMS: Record<string, Recipe<DavAccess> & { needsTls?: boolean }> = {
@@ -119,6 +128,10 @@ interface ConnectOptions {
   readOnly?: boolean
 }
 
+/**
+ * Runs `connect`: creates an S3 key or a WebDAV token for the given program, and prints a
+ * ready-to-use configuration.
+ */
 export const connect: CliCommand = async (context, [given], options) => {
   const program = String(given)
   const [s3, dav] = [S3_PROGRAMS, DAV_PROGRAMS].map((all) => Object.hasOwn(all, program))
@@ -138,9 +151,12 @@ export const connect: CliCommand = async (context, [given], options) => {
 
 interface Connected {
   config: string
-  /** Undefined if the program needs no certificate of the cluster. */
+  /**
+   * Instructions for trusting the cluster's certificate, or undefined if the program doesn't need
+   * it.
+   */
   trust: string | undefined
-  /** The command that takes the access away. */
+  /** The command that revokes the access. */
   remove: string
 }
 
@@ -170,7 +186,7 @@ async function connectDav(
   const { client } = await context.running()
   const ownUrl = await reachableUrl(context)
   const { signal } = context
-  // The program keeps the token in a file, so it must not manage the cluster.
+  // The program stores the token in a file, so the token must not have admin rights.
   const request = { label: 'WebDAV', paths: [folder], readOnly, role: 'writer' as const }
   const { secret, token, url, ca } = await client.access.createToken(request, { signal })
   const origin = url || ownUrl

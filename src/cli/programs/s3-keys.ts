@@ -1,21 +1,22 @@
-/** The commands `s3 key create`, `ls` and `rm`. */
+/** The `s3 key` commands, which create, list and revoke S3 access keys. */
 
 import { checkNodeSupports } from '../access/folders.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { clusterPath } from '../api/target.js'
 import { localDay, shown } from '../output/format.js'
 
-/** Returns a new key, with an endpoint that this machine can reach. */
+/** Creates an S3 access key, and returns it with an endpoint that this machine can reach. */
 export async function createKey(
   context: CommandContext,
   { path, readOnly, user = '' }: { path: string; readOnly: boolean; user?: string | undefined },
 ) {
   const { client, url } = await context.running()
   if (user !== '') await checkNodeSupports('--user', client, { signal: context.signal })
-  // A bucket has the same rights as the folder with its name.
+  // A bucket has the same permissions as the top-level folder with the same name.
   const request = { path: clusterPath(path).replace(/^s3:\//, ''), readOnly, user }
   const key = await client.s3.createKey(request, { signal: context.signal })
-  // The node names the endpoint for its own machine. Its API also answers S3 clients, unless it needs a shared key.
+  // The node reports the endpoint for its own machine. A remote caller can use the API's URL
+  // instead, which also serves S3 unless it requires a shared key.
   const { remote } = context
   const isRemote = remote !== undefined && remote.sharedKey === undefined
   return {
@@ -31,6 +32,10 @@ interface KeyOptions {
   user?: string
 }
 
+/**
+ * Runs `s3 key create`: creates an S3 access key and prints its secret, which can't be retrieved
+ * later.
+ */
 export const keyCreate: CliCommand = async (context, _, options) => {
   const { path = '/', readOnly = false, user } = options as KeyOptions
   const key = await createKey(context, { path, readOnly, user })
@@ -46,6 +51,7 @@ export const keyCreate: CliCommand = async (context, _, options) => {
   context.note('note: the secret key is not shown again')
 }
 
+/** Runs `s3 key ls`: lists the S3 access keys with their paths and permissions. */
 export const keyList: CliCommand = async (context) => {
   const { client } = await context.node()
   const { keys } = await client.s3.listKeys({}, { signal: context.signal })
@@ -74,6 +80,7 @@ export const keyList: CliCommand = async (context) => {
   context.table([['ACCESS KEY', 'PATH', 'RIGHTS', 'CREATED'], ...rows], 1)
 }
 
+/** Runs `s3 key rm`: revokes an S3 access key by its id. */
 export const keyRemove: CliCommand = async (context, [id]) => {
   const { client } = await context.node()
   await client.s3.removeKey({ id: String(id) }, { signal: context.signal })

@@ -1,9 +1,10 @@
-/** The commands `s3 public ls` and `rm`. */
+/** The `s3 public` commands, which list and revoke anonymous access to buckets. */
 
 import type { CliCommand } from '../api/context.js'
 import { shown } from '../output/format.js'
 import { publicJson, rightsOf } from '../output/public-buckets.js'
 
+/** Runs `s3 public ls`: lists the public buckets and what anonymous clients may do in each. */
 export const publicList: CliCommand = async (context) => {
   const { client } = await context.node()
   const { buckets } = await client.s3.listPublic({}, { signal: context.signal })
@@ -16,6 +17,7 @@ export const publicList: CliCommand = async (context) => {
   }
 }
 
+/** Runs `s3 public rm`: revokes all anonymous access to a bucket. */
 export const publicRemove: CliCommand = async (context, [given]) => {
   const { client } = await context.node()
   const bucket = String(given).replace(/^(s3:\/)?\/|\/$/g, '')

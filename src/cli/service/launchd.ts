@@ -1,4 +1,7 @@
-/** The service on macOS: an agent of launchd, which runs while its user is logged in. See `man launchd.plist`. */
+/**
+ * Manages the service on macOS as a launchd agent, which runs while its user is logged in. See
+ * `man launchd.plist`.
+ */
 
 import { existsSync } from 'node:fs'
 import { mkdir } from 'node:fs/promises'
@@ -16,10 +19,13 @@ import {
 import { serviceSearchPath } from './search-path.js'
 
 const LABEL = 'dps-node'
-/** Time between SIGTERM and SIGKILL. */
+/** Time, in seconds, that launchd waits between SIGTERM and SIGKILL. */
 const STOP_S = 120
 const POLL_MS = 100
-/** Homebrew on Apple silicon, and MacPorts. On Intel Macs, Homebrew uses `/usr/local`. */
+/**
+ * Where Homebrew (on Apple silicon) and MacPorts install programs. On Intel Macs, Homebrew uses
+ * `/usr/local`.
+ */
 const PACKAGE_FOLDERS = [
   '/opt/homebrew/bin',
   '/opt/homebrew/sbin',
@@ -27,6 +33,7 @@ const PACKAGE_FOLDERS = [
   '/opt/local/sbin',
 ]
 
+/** The {@link ServiceManager} for macOS, which installs a per-user launchd agent. */
 export class Launchd implements ServiceManager {
   readonly path: string
   readonly logCommand: string
@@ -47,19 +54,23 @@ export class Launchd implements ServiceManager {
     this.#signal = signal
   }
 
+  /** Returns why the user's launchd GUI domain can't be used, or undefined if it can. */
   problem(): Promise<string | undefined> {
     return this.#launchctl.problem('the launchd of a login at the screen', 'print', this.#domain)
   }
 
+  /** Checks whether the agent's plist file exists. */
   async isInstalled(): Promise<boolean> {
     return existsSync(this.path)
   }
 
+  /** Checks whether launchd reports a running process for the agent. */
   async isRunning(): Promise<boolean> {
     const { code, output } = await this.#launchctl.run('print', this.#target)
     return code === 0 && /^\s*pid = \d/m.test(output)
   }
 
+  /** Writes the plist, replaces any loaded agent, and starts it. Returns notes for the user. */
   async install(command: readonly string[]): Promise<string[]> {
     await mkdir(dirname(this.#logPath), { recursive: true })
     await setFile(this.path, plistText(command, this.#logPath, this.#searchPath))
@@ -71,12 +82,16 @@ export class Launchd implements ServiceManager {
     ]
   }
 
+  /** Unloads the agent and deletes its plist. */
   async remove(): Promise<void> {
     await this.#unload()
     await setFile(this.path, undefined)
   }
 
-  /** `bootout` can return before the process has ended, and `bootstrap` fails until then. */
+  /**
+   * Unloads the agent and waits until it is gone. `bootout` can return before the process has
+   * exited, and `bootstrap` fails until it has.
+   */
   async #unload(): Promise<void> {
     const isLoaded = () => this.#launchctl.succeeds('print', this.#target)
     if (!(await isLoaded())) return
@@ -89,7 +104,10 @@ export class Launchd implements ServiceManager {
   }
 }
 
-/** Restarts the program after a failure, but not after `dps-node stop`. Without a limit, it could open only 256 files. */
+/**
+ * Returns the agent's plist. It restarts the program after a failure but not after `dps-node stop`,
+ * and raises the open file limit from the default of 256.
+ */
 function plistText(command: readonly string[], logPath: string, searchPath: string): string {
   const string = (text: string) => `<string>${xmlText(text)}</string>`
   return `<?xml version="1.0" encoding="UTF-8"?>

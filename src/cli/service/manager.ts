@@ -1,47 +1,58 @@
-/** What the service managers of all systems have in common. */
+/** The interface and helpers shared by the service managers of all operating systems. */
 import { spawn } from 'node:child_process'
 import { mkdir, rm, writeFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { DpsError } from '../../base/index.js'
 
 export interface ServiceManager {
-  /** The file that describes the service. */
+  /** Path of the file that defines the service. */
   readonly path: string
-  /** The command that shows the log. */
+  /** The shell command that shows the service's log. */
   readonly logCommand: string
-  /** Says why the manager can't be used, as the end of a sentence. Undefined if it can. */
+  /**
+   * Returns why the service manager can't be used, phrased to follow "services require", or
+   * undefined if it can be used.
+   */
   problem(): Promise<string | undefined>
   isInstalled(): Promise<boolean>
   isRunning(): Promise<boolean>
   /**
-   * Replaces an earlier service, and starts it.
-   * @param command the program and its arguments, by absolute paths
+   * Installs the service, replacing any existing one, and starts it.
+   *
+   * @param command the program and its arguments, with absolute paths
    * @returns notes and warnings for the user
    */
   install(command: readonly string[]): Promise<string[]>
-  /** Stops the service, and deletes its files. */
+  /** Stops the service and deletes its files. */
   remove(): Promise<void>
 }
 
 export interface ManagerInit {
   env: NodeJS.ProcessEnv
   signal: AbortSignal
-  /** Stops the node or device of the data directory cleanly, if it runs. */
+  /** Gracefully stops the node or device that uses the data directory, if one is running. */
   stop(): Promise<unknown>
 }
 
-/** A program that manages services. */
+/** Runs the command-line tool of a service manager, such as `systemctl` or `launchctl`. */
 export class ManagerProgram {
   readonly #words: readonly string[]
   readonly #env: NodeJS.ProcessEnv
 
-  /** @param words its name, and the options for each call */
+  /**
+   * Creates a runner for one tool.
+   *
+   * @param words the tool's name, followed by the options to pass on every call
+   */
   constructor(words: readonly string[], env: NodeJS.ProcessEnv) {
     this.#words = words
     this.#env = env
   }
 
-  /** The code is 127 if the program is missing. */
+  /**
+   * Runs the tool and returns its exit code and its combined stdout and stderr. The code is 127 if
+   * the tool is not installed.
+   */
   run(...args: string[]): Promise<{ code: number; output: string }> {
     const [name = '', ...options] = this.#words
     return new Promise((resolve, reject) => {
@@ -63,11 +74,16 @@ export class ManagerProgram {
     })
   }
 
+  /** Runs the tool and returns true if it exits with 0. */
   async succeeds(...args: string[]): Promise<boolean> {
     return (await this.run(...args)).code === 0
   }
 
-  /** @throws INTERNAL with the output of the program, if it fails */
+  /**
+   * Runs the tool and requires it to succeed.
+   *
+   * @throws INTERNAL with the tool's output if it fails
+   */
   async must(args: readonly string[], hint?: string): Promise<void> {
     const { code, output } = await this.run(...args)
     if (code === 0) return
@@ -75,7 +91,12 @@ export class ManagerProgram {
     throw new DpsError('INTERNAL', what, { exitCode: 1, ...(hint && { hint }) })
   }
 
-  /** See {@link ServiceManager.problem}. @param args a call that changes nothing */
+  /**
+   * Probes whether the service manager responds, and returns the result in the form of
+   * {@link ServiceManager.problem}.
+   *
+   * @param args the arguments of a call that has no side effects
+   */
   async problem(manager: string, ...args: string[]): Promise<string | undefined> {
     const { code, output } = await this.run(...args)
     const why = output.trim().split('\n')[0] ?? ''
@@ -83,12 +104,16 @@ export class ManagerProgram {
   }
 }
 
-/** Writes a file of a service, or deletes it. @throws PERMISSION_DENIED with this hint */
+/**
+ * Writes one of the service's files, or deletes it if `content` is undefined.
+ *
+ * @throws PERMISSION_DENIED, with the given hint, if the file can't be written
+ */
 export async function setFile(path: string, content: string | Buffer | undefined, hint?: string) {
   try {
     if (content === undefined) return await rm(path, { force: true })
     await mkdir(dirname(path), { recursive: true })
-    // launchd refuses a file that others can write.
+    // launchd rejects a file that other users can write to.
     await writeFile(path, content, { mode: 0o644 })
   } catch (cause) {
     const { code } = cause as NodeJS.ErrnoException
@@ -98,7 +123,7 @@ export async function setFile(path: string, content: string | Buffer | undefined
   }
 }
 
-/** Escapes the text of an element of XML. */
+/** Escapes text for use as the content of an XML element. */
 export function xmlText(text: string): string {
   return text.replace(/[&<>\r]/g, (character) => `&#${character.charCodeAt(0)};`)
 }

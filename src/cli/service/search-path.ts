@@ -1,6 +1,7 @@
 /**
- * The `PATH` of a service. Service managers pass only a few system folders, so a service would miss programs that work
- * in the user's terminal, such as `ffmpeg` and `smartctl` from Homebrew, Nix or `~/.local/bin`.
+ * Builds the `PATH` for a service. Service managers provide only a few system folders, so the
+ * service would otherwise not find programs that work in the user's terminal, such as `ffmpeg` and
+ * `smartctl` from Homebrew, Nix or `~/.local/bin`.
  */
 import { statSync } from 'node:fs'
 import { posix } from 'node:path'
@@ -13,27 +14,36 @@ const SYSTEM_FOLDERS = [
   '/bin',
   '/sbin',
 ]
-/** Folders that npm puts first, only for the script that it runs. */
+/** Matches the folders that npm temporarily prepends to `PATH` while it runs a script. */
 const ADDED_BY_NPM = /\/node_modules\/\.bin$|\/node-gyp-bin$/
 
 /**
- * Returns the folders of the installing shell that are safe to keep, in their order, followed by the standard ones.
+ * Returns the `PATH` for a service: the folders from the installing shell that are safe to keep, in
+ * their original order, followed by the standard folders.
  *
  * @param shellPath the `PATH` of the shell that installs the service
- * @param packageFolders where the system's package managers install programs, in case one is set up later
+ * @param packageFolders the folders where package managers install programs, included in case one
+ *   is set up later
  */
 export function serviceSearchPath(shellPath = '', packageFolders: readonly string[] = []): string {
   const kept = shellPath.split(':').filter(isSafeToKeep)
   return [...new Set([...kept, ...packageFolders, ...SYSTEM_FOLDERS])].join(':')
 }
 
-/** A relative folder would depend on the working directory, and a unit or plist can't hold control characters. */
+/**
+ * Checks whether a `PATH` entry is safe to keep. A relative folder would depend on the working
+ * directory, and a unit or plist can't contain control characters. Folders added by npm or inside a
+ * world-writable folder are also rejected.
+ */
 function isSafeToKeep(folder: string): boolean {
   if (!posix.isAbsolute(folder) || /\p{Cc}/u.test(folder)) return false
   return !ADDED_BY_NPM.test(folder) && !isInPublicFolder(folder)
 }
 
-/** A folder below `/tmp` may be gone after a reboot, and any user could then recreate it with programs of their own. */
+/**
+ * Checks whether a path or any of its ancestors is world-writable. A folder below `/tmp` may be
+ * gone after a reboot, and any user could then recreate it with their own programs in it.
+ */
 function isInPublicFolder(path: string): boolean {
   const parent = posix.dirname(path)
   return isWorldWritable(path) || (parent !== path && isInPublicFolder(parent))
@@ -43,7 +53,7 @@ function isWorldWritable(path: string): boolean {
   try {
     return (statSync(path).mode & 0o002) !== 0
   } catch {
-    // The folder is missing or private, so its parents decide who can create it.
+    // The folder is missing or inaccessible, so its parents determine who can create it.
     return false
   }
 }

@@ -1,4 +1,7 @@
-/** `service install`, `service remove`: the system's service manager runs the node or the device. */
+/**
+ * The `service install` and `service remove` commands, which have the system's service manager run
+ * the node or device.
+ */
 import { userInfo } from 'node:os'
 import { type AbortOptions, DpsError, delay } from '../../base/index.js'
 import { findRunningNode, isDevice, type RunningNode } from '../../client/index.js'
@@ -14,17 +17,24 @@ import { Systemd } from './systemd.js'
 import { TaskScheduler } from './task-scheduler.js'
 
 const POLL_MS = 100
-/** Looks after which a service that has not even opened its data directory is given up: about 30 seconds. */
+/**
+ * Number of polls (about 30 seconds) after which to stop waiting for a service that hasn't even
+ * opened its data directory.
+ */
 const UNSEEN_POLLS_MAX = 300
 const NOTICED_POLLS = 30
 
+/**
+ * Implements `service install`: installs and starts the service, then waits until the node or
+ * device is ready.
+ */
 export const serviceInstall: CliCommand = async (context, _args, options) => {
   const user = systemUserOf(context, options.system === true)
   const service = await managerOf(context, user)
   const { dataDir } = context.settings
   const kind = isDevice(dataDir) ? 'device' : 'node'
   const program = installedCommand()
-  // For the node of another user, only the service manager knows the state.
+  // If the node runs as another user, only the service manager knows its state.
   const isOwn = user === undefined || user === userInfo().username
   if (isOwn && !(await service.isRunning()) && (await findRunningNode(dataDir)) !== undefined) {
     throw new DpsError('FAILED_PRECONDITION', `a ${kind} is running on ${tilde(dataDir)} already`, {
@@ -56,6 +66,10 @@ export const serviceInstall: CliCommand = async (context, _args, options) => {
   context.note(`note: its log shows with: ${service.logCommand}`)
 }
 
+/**
+ * Implements `service remove`: stops and uninstalls the service, leaving the data directory
+ * untouched.
+ */
 export const serviceRemove: CliCommand = async (context, _args, options) => {
   const user = systemUserOf(context, options.system === true)
   const service = await managerOf(context, user)
@@ -72,12 +86,19 @@ export const serviceRemove: CliCommand = async (context, _args, options) => {
   else context.line(`removed ${tilde(service.path)}; the data stays`)
 }
 
-/** The user that a service of the whole machine runs as. With sudo, that is the user who called it, not root. */
+/**
+ * Returns the user that a system-wide service runs as, or undefined for a per-user service. Under
+ * sudo, this is the invoking user rather than root.
+ */
 function systemUserOf({ io }: CommandContext, isSystem: boolean): string | undefined {
   return isSystem ? io.env.SUDO_USER || userInfo().username : undefined
 }
 
-/** @throws UNIMPLEMENTED if the manager doesn't answer */
+/**
+ * Returns the service manager for this operating system.
+ *
+ * @throws UNIMPLEMENTED if it doesn't respond
+ */
 async function managerOf(
   context: CommandContext,
   systemUser: string | undefined,
@@ -99,7 +120,11 @@ async function managerOf(
   })
 }
 
-/** @throws FAILED_PRECONDITION when this program lies in npx's cache, which npm may empty */
+/**
+ * Returns the command that the service uses to start this program.
+ *
+ * @throws FAILED_PRECONDITION if the program is in npx's cache, which npm may clear at any time
+ */
 function installedCommand(): string[] {
   const command = ownCommand()
   if (!/[\\/]_npx[\\/]/.test(command.at(-1)!)) return command
@@ -108,21 +133,31 @@ function installedCommand(): string[] {
   })
 }
 
-/** Empty for `~/.dps`, so that the node uses the home directory of the user it runs as. */
+/**
+ * Returns the `--data-dir` arguments for the service. They are omitted for `~/.dps`, so that the
+ * node uses the home directory of the user it runs as.
+ */
 function dataDirArguments(dataDir: string): string[] {
   return dataDirFlag(dataDir) === '' ? [] : ['--data-dir', dataDir]
 }
 
 export interface ReadyOptions extends AbortOptions {
-  /** Called once, when a process has been starting for some seconds. */
+  /** Called once if the process is still starting after a few seconds. */
   onWait(): void
-  /** Time between two looks. @default 100 */
+  /**
+   * Interval between polls, in milliseconds.
+   *
+   * @default 100
+   */
   pollMs?: number
 }
 
 /**
- * Waits for as long as a process uses the data directory, because a node with millions of files needs minutes to start.
- * Returns undefined if none comes, or if it ends. The manager would restart a failing one for ever.
+ * Waits until the service's node is ready, and returns it. There is no timeout while a process
+ * holds the data directory, because a node with millions of files takes minutes to start.
+ *
+ * Returns undefined if no process appears or the process exits. It doesn't wait for a restart,
+ * because the service manager would restart a failing node forever.
  */
 export async function untilReady(
   dataDir: string,
@@ -134,7 +169,7 @@ export async function untilReady(
     if (found !== undefined) return found
     const pid = await processUsing(dataDir)
     first ??= pid
-    // A first start takes the lock twice, so it is free for a moment.
+    // The first start takes the lock twice, so the lock is briefly free in between.
     if (pid === undefined ? ++unseen > UNSEEN_POLLS_MAX : pid !== first) return undefined
     if (pid !== undefined && ++polls === NOTICED_POLLS) onWait()
   }

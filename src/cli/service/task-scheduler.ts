@@ -1,6 +1,7 @@
 /**
- * The service on Windows: a task of the Task Scheduler, which starts when its user logs in. Unlike the other services it
- * records no `PATH`, because a task gets the one that installers maintain in the user's registry.
+ * Manages the service on Windows as a Task Scheduler task, which starts when its user logs in.
+ * Unlike the other services, it doesn't record a `PATH`, because a task inherits the one that
+ * installers maintain in the user's registry.
  */
 
 import { homedir, userInfo } from 'node:os'
@@ -15,6 +16,7 @@ import {
   xmlText,
 } from './manager.js'
 
+/** The {@link ServiceManager} for Windows, which installs a scheduled task that runs at login. */
 export class TaskScheduler implements ServiceManager {
   readonly path: string
   readonly logCommand: string
@@ -22,14 +24,14 @@ export class TaskScheduler implements ServiceManager {
   readonly #schtasks: ManagerProgram
   readonly #keeperPath: string
   readonly #logPath: string
-  /** With its domain. */
+  /** The user's name, including the domain if there is one. */
   readonly #user: string
-  /** The tasks of all users share one list of names. */
+  /** The task's name. It includes the user name, because task names are shared by all users. */
   readonly #name: string
 
   constructor(init: ManagerInit) {
     const { env } = init
-    // Not in `dps-node` beside it, which is a cache.
+    // Don't use the neighbouring `dps-node` folder, which is a cache.
     const folder = join(env.LOCALAPPDATA || join(homedir(), 'AppData', 'Local'), 'dps-node-service')
     const user = env.USERNAME || userInfo().username
     this.#init = init
@@ -42,21 +44,30 @@ export class TaskScheduler implements ServiceManager {
     this.#schtasks = new ManagerProgram(['schtasks'], env)
   }
 
+  /** Returns why the Task Scheduler can't be used, or undefined if it can. */
   problem(): Promise<string | undefined> {
     return this.#schtasks.problem('the Task Scheduler', '/?')
   }
 
+  /** Checks whether the task exists. */
   isInstalled(): Promise<boolean> {
     return this.#schtasks.succeeds('/Query', '/TN', this.#name)
   }
 
-  /** `schtasks` prints the state only in the language of the user. */
+  /**
+   * Checks whether the task is running. This uses PowerShell, because `schtasks` only prints the
+   * state in the user's language.
+   */
   isRunning(): Promise<boolean> {
     const powershell = ['powershell', '-NoProfile', '-NonInteractive', '-Command']
     const test = `if ((Get-ScheduledTask -TaskName '${this.#name}').State -ne 'Running') { exit 3 }`
     return new ManagerProgram(powershell, this.#init.env).succeeds(test)
   }
 
+  /**
+   * Writes the supervisor script and the task definition, then registers and starts the task.
+   * Returns notes for the user.
+   */
   async install(command: readonly string[]): Promise<string[]> {
     await this.#end()
     await setFile(this.#keeperPath, keeperText(command, this.#logPath))
@@ -68,13 +79,17 @@ export class TaskScheduler implements ServiceManager {
     return ['note: it starts when you log in']
   }
 
+  /** Stops and unregisters the task, and deletes its definition and supervisor script. */
   async remove(): Promise<void> {
     await this.#end()
     await this.#schtasks.must(['/Delete', '/TN', this.#name, '/F'])
     for (const path of [this.path, this.#keeperPath]) await setFile(path, undefined)
   }
 
-  /** `/End` kills the process, so it is asked first. */
+  /**
+   * Stops the task if it is running. The node is asked to stop gracefully first, because `/End`
+   * kills the process.
+   */
   async #end(): Promise<void> {
     if (!(await this.isRunning())) return
     await this.#init.stop()
@@ -83,8 +98,11 @@ export class TaskScheduler implements ServiceManager {
 }
 
 /**
- * A task has no log, and isn't restarted when its program fails. This script does both, as systemd would: no restart after
- * `dps-node stop`, nor after exit code 2, because invalid settings stay invalid.
+ * Returns the source of the supervisor script that the task runs.
+ *
+ * The Task Scheduler neither logs a task's output nor restarts it when its program fails, so the
+ * script does both. Like the systemd unit, it doesn't restart after `dps-node stop`, or after exit
+ * code 2, because invalid settings won't fix themselves.
  */
 function keeperText([program, ...args]: readonly string[], logPath: string): string {
   return `// Written by: dps-node service install
@@ -109,10 +127,12 @@ run()
 }
 
 /**
- * By default, a task doesn't run on a battery, ends after three days, and has a low priority for the disk.
- * `conhost --headless` gives the program a console without a window.
+ * Returns the task's XML definition. It overrides the defaults, under which a task doesn't run on
+ * battery power, is stopped after three days, and has low I/O priority. `conhost --headless` gives
+ * the program a console without a window.
  *
- * @param paths of the program and its script. No path of Windows contains a quote
+ * @param paths the paths of the program and its script. They need no escaping, because Windows
+ *   paths can't contain quotes
  */
 function taskText(user: string, paths: readonly string[]): string {
   const userId = `<UserId>${xmlText(user)}</UserId>`

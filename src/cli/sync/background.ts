@@ -1,4 +1,7 @@
-/** Syncing in the background. A device and a node both start one process for each pair: `sync run --serve ID`. */
+/**
+ * Runs sync in the background. Devices and nodes both start one `sync run --serve ID` process per
+ * pair.
+ */
 import { memoryFor, type Part, toDpsError } from '../../base/index.js'
 import type { Settings } from '../../config/index.js'
 import type { DevicePartInit } from '../../device/index.js'
@@ -8,6 +11,7 @@ import { ownCommand } from '../api/own-command.js'
 import { runtimeEnvironment } from '../output/runtime-options.js'
 import { machineName, pairFilesOf } from './select.js'
 
+/** Creates the sync daemon of a device, as a component that the device starts and stops. */
 export async function syncOfDevice(
   context: CommandContext,
   settings: Settings['log'],
@@ -22,12 +26,17 @@ export async function syncOfDevice(
   })
 }
 
-/** Starts sync beside a node, as soon as its data directory has a pair. @returns the function that ends it */
+/**
+ * Starts the sync daemon alongside a node as soon as the data directory has a pair.
+ *
+ * @returns a function that stops the daemon
+ */
 export function superviseSync(context: CommandContext, log: Settings['log']): () => Promise<void> {
   const files = new PairFiles(context.settings.dataDir)
   let daemon: Required<Part> | undefined
   const step = async () => {
-    // After the last pair was removed, a daemon must still report that its trouble is over.
+    // Start a daemon even after the last pair was removed, because it must still report that its
+    // earlier problems are resolved.
     if (daemon || (files.ids().length === 0 && files.readDaemon() === undefined)) return
     const { client } = await context.running()
     const { SyncDaemon } = await import('../../sync/index.js')
@@ -51,7 +60,7 @@ async function processesOf(context: CommandContext, log: Settings['log']) {
   const [program, ...script] = ownCommand()
   const words = [...script, 'sync', 'run', '--data-dir', dataDir, '--log-level', log.level]
   const env = {
-    // The heap of a pair grows with the number of its files, so `node.memory` doesn't limit it.
+    // Don't apply `node.memory` to a pair's heap, which grows with its number of files.
     ...runtimeEnvironment(context.io.env, { semiSpaceBytes: memoryFor('semiSpace'), heapBytes: 0 }),
     DPS_NODE: '',
     DPS_TOKEN: '',
@@ -71,6 +80,10 @@ async function processesOf(context: CommandContext, log: Settings['log']) {
   }
 }
 
+/**
+ * Implements `sync run --serve`: keeps one pair in sync until the process is stopped. Returns
+ * immediately if the pair is paused or no longer exists.
+ */
 export async function serveSync(context: CommandContext, id: string): Promise<void> {
   const { signal, settings } = context
   const files = pairFilesOf(context)

@@ -1,4 +1,4 @@
-/** Describes pairs and their states. */
+/** Formats sync pairs and their status for output. */
 import { join } from 'node:path'
 import { shellWord } from '../../base/index.js'
 import type { Halt, PlannedStep, SyncPair, SyncStatus } from '../../sync/index.js'
@@ -8,17 +8,21 @@ import { count, grouped, humanBytes, shown } from '../output/format.js'
 
 const ARROWS = { 'two-way': '<->', 'upload-only': '->', 'download-only': '<-' }
 
-/** For example `~/Documents <-> /documents`. */
+/**
+ * Returns the title of a pair, with an arrow for its direction, for example
+ * `~/Documents <-> /documents`.
+ */
 export function pairTitle({ local, remote, direction }: SyncPair): string {
   return shown(`${tilde(local)} ${ARROWS[direction]} ${remote}`)
 }
 
-/** The local folder as a word of a command. */
+/** Returns a pair's local folder, quoted for use as an argument in a shell command. */
 export function pairWord({ local }: SyncPair): string {
-  // A shell doesn't replace a quoted "~".
+  // A shell doesn't expand a quoted "~", so use the full path if quoting is needed.
   return shellWord(tilde(local)) === tilde(local) ? tilde(local) : shellWord(local)
 }
 
+/** Returns the local path of a file in a pair, formatted for display. */
 export function localPathOf({ local }: SyncPair, path: string): string {
   return shown(tilde(join(local, path)))
 }
@@ -34,10 +38,12 @@ const VERBS: Record<PlannedStep['action'], [local: string, remote: string]> = {
   evict: ['unselect', 'unselect'],
 }
 
+/** Returns a short description of a sync step, such as `upload` or `remove locally`. */
 export function stepVerb({ action, side }: PlannedStep): string {
   return VERBS[action][side === 'local' ? 0 : 1]
 }
 
+/** Converts a pair's settings to their `--json` form. */
 export function settingsJson(pair: SyncPair) {
   const { local, remote, direction, keepsRemoved, only, except, ignore = [], asks, isPaused } = pair
   const limitBytesPerSecond = pair.limitBytesPerSecond || null
@@ -55,7 +61,7 @@ export function settingsJson(pair: SyncPair) {
   }
 }
 
-/** The settings that differ from the defaults. */
+/** Describes the settings of a pair that differ from the defaults, separated by semicolons. */
 export function settingsText({
   only,
   except,
@@ -75,7 +81,10 @@ export function settingsText({
   return shown(parts.filter(Boolean).join('; '))
 }
 
-/** For example `1,204 files, 2 conflict copies`. */
+/**
+ * Summarises a pair's status, for example `1,204 files, 2 conflict copies`. While a pass is
+ * running, it describes the progress instead.
+ */
 export function countsText({
   files,
   pending,
@@ -99,7 +108,9 @@ export function countsText({
   return parts.filter(Boolean).join(', ')
 }
 
-/** What the user can do about a halt, one choice a line. */
+/**
+ * Returns the lines that explain the user's options when a pair has halted, one option per line.
+ */
 export function choicesOf(context: CommandContext, pair: SyncPair, halt: Halt): string[] {
   const word = pairWord(pair)
   const merge = `to keep the files of both sides, and delete nothing: dps-node sync resume ${word} --merge`

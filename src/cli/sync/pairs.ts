@@ -1,4 +1,25 @@
-/** The commands that change pairs: `sync add`, `set`, `pause`, `resume` and `rm`. */
+/**
+ * The commands that change sync pairs: `sync add`, `set`, `pause`, `resume` and `rm`. A pair links
+ * a local folder with a folder in the drive.
+ *
+ * These commands never sync anything themselves. They validate the request and write the pair's
+ * files in the data directory, where the sync daemon or the next `sync run` picks them up. They
+ * therefore work without a running node, and while the drive is unreachable. Checks against the
+ * drive are best effort: they report early what the first pass would fail on, and are skipped when
+ * there is no connection.
+ *
+ * A wrong setting can delete local files or upload private ones, so the input is checked before a
+ * pair is saved:
+ *
+ * - A local folder may not overlap another pair, or a folder in which dps-node keeps its own data
+ *   and secrets.
+ * - A subfolder given to `--only` is rejected if it is known not to exist on either side, because a
+ *   typo would deselect all the real subfolders.
+ * - Ignore patterns are added and removed individually, and are never replaced as a list.
+ *
+ * When a pair has halted to ask the user a question, `sync resume` saves the decision for the
+ * pair's next pass.
+ */
 import { randomBytes, randomUUID } from 'node:crypto'
 import { existsSync, mkdirSync, statSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
@@ -20,9 +41,15 @@ import {
   selectPairs,
 } from './select.js'
 
-/** A node ends an upload that is much slower. */
+/**
+ * Lowest accepted bandwidth limit, in bytes per second. A node aborts uploads that are much slower
+ * than this.
+ */
 const LIMIT_BYTES_MIN = 16 * 1024
-/** Each has a connection of its own. A node allows a device 32, and commands need some too. */
+/**
+ * Maximum number of pairs on a device. Each pair has its own connection, a node allows 32 per
+ * device, and some must remain for commands.
+ */
 const DEVICE_PAIRS_MAX = 24
 
 interface PairOptions {
@@ -42,6 +69,10 @@ interface PairOptions {
   paused?: boolean
 }
 
+/**
+ * Implements `sync add`: validates a new pair, writes the sync marker into its local folder, and
+ * saves it.
+ */
 export const syncAdd: CliCommand = async (context, [local, remote], options: PairOptions) => {
   const files = pairFilesOf(context)
   if (!hasDataDir(context.settings.dataDir)) throw noDataDirError(context.settings.dataDir)
@@ -90,6 +121,9 @@ export const syncAdd: CliCommand = async (context, [local, remote], options: Pai
   else await sayWhoSyncs(context)
 }
 
+/**
+ * Implements `sync set`: validates and saves changes to the settings or folder locations of a pair.
+ */
 export const syncSet: CliCommand = async (context, [folder], options: PairOptions) => {
   const before = selectPairs(context, folder)[0]!
   if (Object.keys(options).length === 0)
@@ -110,6 +144,9 @@ export const syncSet: CliCommand = async (context, [folder], options: PairOption
     )
 }
 
+/**
+ * Implements `sync pause`: pauses one pair, or all of them, and waits for any running pass to stop.
+ */
 export const syncPause: CliCommand = async (context, [folder]) => {
   for (const before of somePairs(context, folder)) {
     const pair = { ...before, isPaused: true }
@@ -118,6 +155,10 @@ export const syncPause: CliCommand = async (context, [folder]) => {
   }
 }
 
+/**
+ * Implements `sync resume`: resumes paused pairs or, with `--merge` or `--apply`, records the
+ * user's decision for a halted pair. Exits with 1 if a pair is still waiting for a decision.
+ */
 export const syncResume: CliCommand = async (context, [folder], { merge, apply }) => {
   const files = pairFilesOf(context)
   const pairs = somePairs(context, folder).map((pair) => ({
@@ -160,6 +201,10 @@ export const syncResume: CliCommand = async (context, [folder], { merge, apply }
   return code
 }
 
+/**
+ * Implements `sync rm`: removes a pair and its sync state. The files on both sides and the local
+ * trash are kept.
+ */
 export const syncRemove: CliCommand = async (context, [folder]) => {
   const files = pairFilesOf(context)
   const pair = selectPairs(context, folder)[0]!
@@ -182,12 +227,16 @@ function somePairs(context: CommandContext, folder: Parameters<typeof selectPair
   throw new DpsError('FAILED_PRECONDITION', 'no folder is synced', { hint: ADD_HINT })
 }
 
-/** A running pass ends within a second. After a pause, this waits for that. */
+/**
+ * Saves a pair. Any running pass stops within a second; if the pair has just been paused, this
+ * waits for it to stop.
+ */
 async function save(context: CommandContext, pair: SyncPair): Promise<void> {
   const files = pairFilesOf(context)
   const before = files.read(pair.id)
   await files.write(pair)
-  // A pass with the new settings may begin at once, and take hours.
+  // Only wait after a pause. Otherwise a pass with the new settings may start immediately and take
+  // hours.
   if (!pair.isPaused || before?.isPaused) return
   const { PairSync } = await import('../../sync/index.js')
   if (!(await PairSync.settled(files, pair.id, { signal: context.signal })))
@@ -195,7 +244,7 @@ async function save(context: CommandContext, pair: SyncPair): Promise<void> {
 }
 
 function announce(context: CommandContext, event: string, pair: SyncPair): void {
-  // `sync ls` lists the default patterns too.
+  // Omit the default patterns here; `sync ls` lists them.
   const ignore = pair.ignore?.filter((pattern) => !NAS_PATTERNS.includes(pattern)) ?? []
   const settings = event === 'added' || event === 'changed' ? settingsText({ ...pair, ignore }) : ''
   if (context.json) context.value({ event, ...settingsJson(pair) })
@@ -252,12 +301,17 @@ function changedPair(context: CommandContext, before: SyncPair, options: PairOpt
   }
 }
 
-/** The patterns are added and removed one by one, because a list that replaces the earlier one would upload private files. */
+/**
+ * Returns a pair's ignore patterns after applying `--ignore` and `--unignore`. Patterns are added
+ * and removed individually, because replacing the whole list could drop a pattern by accident and
+ * upload private files.
+ */
 function withPatterns(
   { ignore: before = [] }: SyncPair,
   { ignore = [], unignore: given = [] }: PairOptions,
 ): string[] {
-  // A pattern that begins with "#" is stored with a backslash, which a shell removes.
+  // A pattern that starts with "#" is stored with a leading backslash, which the shell strips from
+  // the argument.
   const unignore = given.map((pattern) => pattern.replace(/^#/, '\\#'))
   const unknown = unignore.find((pattern) => !before.includes(pattern))
   if (unknown !== undefined)
@@ -268,7 +322,10 @@ function withPatterns(
   return [...others, ...ignore]
 }
 
-/** Returns a path relative to the folder of the pair, with `/` between its names. */
+/**
+ * Normalises a subfolder argument to a `/`-separated path relative to the pair's local folder.
+ * Throws a usage error if it is not inside that folder.
+ */
 function subfolder(context: CommandContext, given: string, local: string): string {
   const path = isAbsolute(given) ? relative(local, realPath(context, given)) : given
   const plain = remotePath(path.replaceAll(sep, '/')).slice(1)
@@ -300,7 +357,7 @@ async function checkLocal(context: CommandContext, { id, local }: SyncPair): Pro
   )
 }
 
-/** Warns if the folder may not fit on the drive. It skips the check if the node is not running. */
+/** Warns if the local folder may not fit in the drive. Does nothing if the node is not running. */
 async function noteSize(context: CommandContext, pair: SyncPair): Promise<void> {
   const { local, remote } = pair
   const connection = await context.running().catch(() => undefined)
@@ -319,7 +376,10 @@ async function noteSize(context: CommandContext, pair: SyncPair): Promise<void> 
   })
 }
 
-/** With a mistyped `--only`, all local subfolders would go. */
+/**
+ * Validates the `--ignore`, `--only` and `--except` options. This matters most for `--only`, where
+ * a typo would cause all local subfolders to be removed.
+ */
 async function checkSelection(
   context: CommandContext,
   { local, remote, only, except }: SyncPair,
@@ -354,7 +414,10 @@ async function checkSelection(
   }
 }
 
-/** For a device that leaves its drive. Otherwise a node on this computer would become the drive of its pairs. */
+/**
+ * Pauses all pairs when a device leaves its drive. Otherwise they would start syncing with any node
+ * that later runs on this computer.
+ */
 export async function pauseAll(context: CommandContext): Promise<void> {
   const pairs = allPairs(context)
   for (const pair of pairs) await pairFilesOf(context).write({ ...pair, isPaused: true })
@@ -363,7 +426,11 @@ export async function pauseAll(context: CommandContext): Promise<void> {
   context.note('to end one: dps-node sync rm FOLDER')
 }
 
-/** Says now what the first pass would fail with. A pair can also be added without a connection. */
+/**
+ * Checks the pair's folder in the drive, in order to report errors now that would otherwise fail
+ * the first pass. The check is skipped if the drive is unreachable, so that a pair can be added
+ * offline.
+ */
 async function checkRemote(
   context: CommandContext,
   { remote, direction }: SyncPair,

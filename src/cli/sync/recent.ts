@@ -1,4 +1,6 @@
-/** `sync log` and `sync trash`. They work with and without a running daemon. */
+/**
+ * The `sync log` and `sync trash` commands. They work whether or not the sync daemon is running.
+ */
 import { isAbsolute, join, parse, relative, resolve, sep } from 'node:path'
 import { DpsError } from '../../base/index.js'
 import type { SyncActivity, SyncPair, TrashedFile } from '../../sync/index.js'
@@ -20,6 +22,10 @@ import { ADD_HINT, allPairs, isWithin, pairFilesOf, realPath, selectPairs } from
 const LINES = 50
 const EXAMPLES = 5
 
+/**
+ * Implements `sync log`: prints the most recent sync activity of one pair or all pairs, oldest
+ * first.
+ */
 export const syncLog: CliCommand = async (context, [folder], { limit = LINES, since = 0 }) => {
   const { ActivityLog } = await import('../../sync/index.js')
   const files = pairFilesOf(context)
@@ -27,7 +33,8 @@ export const syncLog: CliCommand = async (context, [folder], { limit = LINES, si
   const all = pairs
     .flatMap((pair) => new ActivityLog(files, pair.id).read().map((entry) => ({ pair, entry })))
     .filter(({ entry }) => entry.atMs >= Number(since))
-  // The order of one pair's entries is right also if the clock was wrong.
+  // Sort only when merging several pairs. A single pair's entries are already in order, even if the
+  // clock was wrong.
   if (pairs.length > 1) all.sort((a, b) => a.entry.atMs - b.entry.atMs)
   const last = all.slice(-Number(limit))
   if (context.json) {
@@ -56,6 +63,7 @@ function wordsOf(pair: SyncPair, entry: SyncActivity): [what: string, details: s
   return [stepVerb(entry), `${path}${entry.isFolder ? '/' : ''}${to}`]
 }
 
+/** Implements `sync trash ls`: lists the files in the local trash of one pair or all pairs. */
 export const syncTrashList: CliCommand = async (context, [folder]) => {
   const rows: string[][] = []
   const code = await forEachTrash(context, folder, async (pair, trash) => {
@@ -75,6 +83,10 @@ export const syncTrashList: CliCommand = async (context, [folder]) => {
   return code
 }
 
+/**
+ * Implements `sync trash restore`: restores a file or folder from the local trash, using the newest
+ * version of each file by default. Exits with 3 if some files of a folder could not be restored.
+ */
 export const syncTrashRestore: CliCommand = async (context, [given, version], options) => {
   const absolute = placeOf(context, String(given))
   const pair = allPairs(context).find(({ local }) => isWithin(absolute, local))
@@ -89,7 +101,7 @@ export const syncTrashRestore: CliCommand = async (context, [given, version], op
   if (to.split('/')[0] === '..' || isAbsolute(to))
     throw usageError(`--to ${options.to} is not in ${tilde(pair.local)}`)
   const trash = await trashOf(context, pair)
-  // The newest version of each file comes first.
+  // The listing has the newest version of each file first.
   const wanted = new Map<string, TrashedFile>()
   for (const file of await trash.list(context)) {
     const isNamed = path === '' || `${file.path}/`.startsWith(`${path}/`)
@@ -119,6 +131,10 @@ export const syncTrashRestore: CliCommand = async (context, [given, version], op
   return code
 }
 
+/**
+ * Implements `sync trash empty`: permanently deletes the files in the local trash, except rescued
+ * ones. Asks for confirmation if the drive may not have a copy of some of them.
+ */
 export const syncTrashEmpty: CliCommand = async (context, [folder], { force }) => {
   const found: { pair: SyncPair; trash: Trash; files: TrashedFile[] }[] = []
   const doubtful: string[] = []
@@ -158,7 +174,10 @@ export const syncTrashEmpty: CliCommand = async (context, [folder], { force }) =
   return code
 }
 
-/** Like {@link realPath}, but a symlink in the folder of a pair is not followed. */
+/**
+ * Resolves a local path like {@link realPath}, but without following symlinks inside a pair's
+ * folder.
+ */
 function placeOf(context: CommandContext, given: string): string {
   const path = resolve(context.io.cwd, given)
   const pairs = allPairs(context)
@@ -179,7 +198,12 @@ async function trashOf(context: CommandContext, pair: SyncPair) {
   return TrashContents.open(pair)
 }
 
-/** One folder that hangs or is missing keeps no other from being used. @returns the exit code */
+/**
+ * Calls `use` with the local trash of each selected pair. If there are several pairs, a folder that
+ * is missing or unresponsive is skipped with a warning.
+ *
+ * @returns the exit code, which is 3 if a pair was skipped
+ */
 async function forEachTrash(
   context: CommandContext,
   folder: Parameters<typeof selectPairs>[1],

@@ -1,9 +1,11 @@
-/** The last rows of `status`. */
+/** Prints the rows about synced folders at the end of `status`. */
 import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import type { CommandContext } from '../api/context.js'
 
-/** Loads the code of sync only if this computer has a pair. */
+/**
+ * Prints one `status` row per sync pair. The sync code is loaded only if this computer has a pair.
+ */
 export async function showPairs(context: CommandContext): Promise<void> {
   const folder = join(context.settings.dataDir, 'sync')
   if (!existsSync(folder) || !readdirSync(folder).some((name) => name.endsWith('.json'))) return

@@ -1,4 +1,4 @@
-/** `sync run`: one pass over each pair. */
+/** The `sync run` command, which runs one pass over each pair. */
 import { DpsError, delay, setMemoryBudget, toDpsError } from '../../base/index.js'
 import { compactHeap, processMemoryRelease } from '../../observability/index.js'
 import {
@@ -18,15 +18,22 @@ import { countsText, pairTitle, pairWord, stepVerb } from './format.js'
 import { ADD_HINT, machineName, pairFilesOf, selectPairs } from './select.js'
 import { detailsOf, statusJson } from './status.js'
 
-/** Files that are being written are waited for this long. A log file may never come to rest. */
+/**
+ * Maximum time to wait for files that are still being written. It is limited because some files,
+ * such as logs, never stop changing.
+ */
 const SETTLE_MS = 10_000
 
-/** Exits with 0 if everything is synced, with 3 if some files are not, and with 1 if a pair has stopped. */
+/**
+ * Implements `sync run`: syncs each pair once. Exits with 0 if everything is synced, 3 if some
+ * files are not, and 1 if a pair has stopped.
+ */
 export const syncRun: CliCommand = async (context, [folder], { dryRun, serve }) => {
   setMemoryBudget(context.settings.node.memoryBytes)
   await collectGarbageAtOnce()
   await keepHeapSmallIfTight()
-  // The items of a large folder lie between the garbage of its first sync.
+  // Compact the heap when releasing memory, because the first sync of a large folder leaves its
+  // live items scattered among garbage.
   const memory = processMemoryRelease(compactHeap)
   for (const part of memory) await part.start()
   try {
@@ -47,7 +54,8 @@ async function runPairs(
   if (all.length === 0)
     throw new DpsError('FAILED_PRECONDITION', 'no folder is synced', { hint: ADD_HINT })
   const { expectAnswer, Messenger, PairSync } = await import('../../sync/index.js')
-  // Under cron, no daemon raises the alerts. Another machine's node would take the pairs for its own.
+  // Report the status to the drive, because under cron there is no daemon to raise alerts. Skip
+  // this for a remote node, which would mistake the pairs for its own.
   const tellDrive = async () => {
     if (dryRun || context.remote !== undefined) return
     const { signal } = context
@@ -71,7 +79,7 @@ async function runPairs(
     const sync = new PairSync({ client, files, device: machineName(context) }, pair)
     try {
       await expectAnswer(pair.local, context).catch((error) => {
-        // Otherwise the drive would be told the state after the last pass.
+        // Record the error, or the drive would be sent the stale status of the previous pass.
         if (!dryRun && !context.signal.aborted) sync.noteError(error)
         throw error
       })

@@ -1,4 +1,4 @@
-/** Finds the pairs that a command is about. */
+/** Resolves a command's folder argument to sync pairs. */
 import { readFileSync, realpathSync } from 'node:fs'
 import { basename, dirname, isAbsolute, join, relative, resolve, sep } from 'node:path'
 import { DpsError, toDpsError } from '../../base/index.js'
@@ -9,7 +9,11 @@ import { tilde, usageError } from '../output/errors.js'
 
 export const ADD_HINT = 'add one with: dps-node sync add ~/Documents /documents'
 
-/** @throws a usage error if a node on another machine was named */
+/**
+ * Returns the store of this computer's sync pairs.
+ *
+ * @throws a usage error if the command targets a node on another machine
+ */
 export function pairFilesOf({ remote, settings }: CommandContext): PairFiles {
   if (remote === undefined) return new PairFiles(settings.dataDir)
   throw usageError(
@@ -18,7 +22,10 @@ export function pairFilesOf({ remote, settings }: CommandContext): PairFiles {
   )
 }
 
-/** In the order of their local paths. Warns of those whose settings can't be read. */
+/**
+ * Returns all pairs, sorted by local path. A pair whose settings can't be read is skipped with a
+ * warning.
+ */
 export function allPairs(context: CommandContext): SyncPair[] {
   const files = pairFilesOf(context)
   const pairs = files.ids().flatMap((id) => {
@@ -26,7 +33,8 @@ export function allPairs(context: CommandContext): SyncPair[] {
       return files.read(id) ?? []
     } catch (thrown) {
       const { message, hint, reason } = toDpsError(thrown)
-      // Otherwise `sync add` would take its folder over.
+      // Don't skip a pair that is stored in another format, or `sync add` could take over its
+      // folder.
       if (reason === 'OTHER_FORMAT') throw thrown
       context.noteAsIs(`warning: ${message}${hint ? `; ${hint}` : ''}`)
       return []
@@ -35,12 +43,17 @@ export function allPairs(context: CommandContext): SyncPair[] {
   return pairs.sort((a, b) => (a.local < b.local ? -1 : 1))
 }
 
-/** All pairs, or the one with this local folder or folder of the drive. @throws NOT_FOUND, INVALID_ARGUMENT */
+/**
+ * Returns the pair with the given local folder or drive folder, or all pairs if no folder is given.
+ *
+ * @throws NOT_FOUND if no pair matches
+ * @throws INVALID_ARGUMENT if several pairs match
+ */
 export function selectPairs(context: CommandContext, folder: Operand): SyncPair[] {
   const pairs = allPairs(context)
   if (folder === undefined) return pairs
   const given = String(folder)
-  // The folder of a pair may hang, so none is touched without need.
+  // Try an exact match first, to avoid touching a pair's folder, which could hang.
   const exact = pairs.find(({ local }) => local === resolve(context.io.cwd, given))
   if (exact) return [exact]
   const path = realPath(context, given)
@@ -71,7 +84,9 @@ function markerIn(folder: string): string {
   }
 }
 
-/** Absolute and without symlinks, also if its end doesn't exist. */
+/**
+ * Returns the absolute path with all symlinks resolved, even if its last components don't exist.
+ */
 export function realPath(context: CommandContext, given: string): string {
   const path = resolve(context.io.cwd, given)
   try {
@@ -81,6 +96,9 @@ export function realPath(context: CommandContext, given: string): string {
   }
 }
 
+/**
+ * Normalises a path in the drive, so that it has a leading slash and no empty or `.` components.
+ */
 export function remotePath(given: string): string {
   return `/${given
     .split('/')
@@ -88,13 +106,13 @@ export function remotePath(given: string): string {
     .join('/')}`
 }
 
-/** Whether a local path is at or below a folder. */
+/** Checks whether a local path is the given folder or is inside it. */
 export function isWithin(path: string, folder: string): boolean {
   const below = relative(folder, path)
   return below !== '..' && !below.startsWith(`..${sep}`) && !isAbsolute(below)
 }
 
-/** For the names of conflict copies. */
+/** Returns this computer's device or node name, which is used in the names of conflict copies. */
 export function machineName({ settings }: CommandContext): string {
   return deviceNameOf(settings.dataDir) ?? settings.node.name
 }

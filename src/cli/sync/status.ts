@@ -1,4 +1,7 @@
-/** `sync ls`, `sync status` and `sync conflicts`. They read what the last pass has found, and work offline. */
+/**
+ * The `sync ls`, `sync status` and `sync conflicts` commands. They read the status that the last
+ * pass saved, so they work offline.
+ */
 import { existsSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
@@ -19,11 +22,17 @@ import {
 } from './format.js'
 import { ADD_HINT, pairFilesOf, selectPairs } from './select.js'
 
-/** `sync status` names so many problems and conflict copies of a pair, unless it is verbose. */
+/**
+ * Maximum number of problems, and of conflict copies, that `sync status` lists per pair without
+ * `--verbose`.
+ */
 const EXAMPLES = 10
-/** The daemon waits three seconds for a pair. */
+/**
+ * Timeout for the daemon's response. It must exceed the three seconds that the daemon itself waits
+ * for a pair.
+ */
 const DAEMON_MS = 6_000
-/** Older progress is that of a pass which has ended or hangs. */
+/** Maximum age of a progress report. An older one comes from a pass that has finished or hung. */
 const PROGRESS_MS = 15_000
 const FROZEN = 'dps-node is running here, but does not answer; end it and start it again'
 
@@ -45,12 +54,12 @@ async function viewsOf(context: CommandContext, folder?: Operand): Promise<PairV
       status = { ...status, state: 'stopped', halt: undefined, message: FROZEN }
     else if (status.halt !== undefined && files.readAnswer(pair.id) !== undefined)
       status = { ...status, state: 'syncing', halt: undefined, message: '' }
-    // The last failure may be over: a paused pair doesn't try again.
+    // Hide the last error, which may be stale because a paused pair doesn't retry.
     else if (pair.isPaused && status.halt === undefined) status = { ...status, message: '' }
-    // The process id alone may belong to another program by now.
+    // Also require recent progress, because the process id may have been reused by another program.
     const isFresh = Math.abs(Date.now() - (status.progressAtMs ?? 0)) < PROGRESS_MS
     const isInPass = !pair.isPaused && (daemon === 'answers' || (isFresh && isAlive(status.pid)))
-    // Without a process that watches, nobody knows whether the folder is still synced.
+    // Unless a process is watching the folder, we can't tell whether it is still in sync.
     const isWatched = daemon !== 'none' || (isRunning && status.pid === 0)
     const isKnown = isWatched || isInPass || status.halt !== undefined
     const state = pair.isPaused ? 'paused' : isKnown ? status.state : 'not running'
@@ -58,7 +67,11 @@ async function viewsOf(context: CommandContext, folder?: Operand): Promise<PairV
   })
 }
 
-/** The daemon answers when it has checked each pair, and has corrected its status. */
+/**
+ * Probes the sync daemon, which responds once it has checked each pair and updated its status.
+ * Resolves to `answers` if it responds, `silent` if it times out, and `none` if no daemon is
+ * running.
+ */
 export function askDaemon(files: PairFiles): Promise<'answers' | 'silent' | 'none'> {
   const daemon = files.readDaemon()
   return new Promise((resolve) => {
@@ -74,6 +87,10 @@ export function askDaemon(files: PairFiles): Promise<'answers' | 'silent' | 'non
   })
 }
 
+/**
+ * Prints one row per pair for the `status` command. An error is printed as a row rather than
+ * thrown.
+ */
 export async function showPairRows(context: CommandContext): Promise<void> {
   const row = (text: string) => context.line(`${'Folder'.padEnd(11)}${text}`)
   try {
@@ -88,6 +105,7 @@ export async function showPairRows(context: CommandContext): Promise<void> {
   }
 }
 
+/** Implements `sync ls`: lists the pairs with their direction, state and settings. */
 export const syncList: CliCommand = async (context) => {
   const views = await viewsOf(context)
   if (context.json)
@@ -107,7 +125,10 @@ export const syncList: CliCommand = async (context) => {
   }
 }
 
-/** Exits with 1 if a pair asks or has stopped, with 3 if one has problems or conflict copies, and otherwise with 0. */
+/**
+ * Implements `sync status`: prints the state of each pair. Exits with 1 if a pair is waiting for a
+ * decision or has stopped, 3 if one has problems or conflict copies, and 0 otherwise.
+ */
 export const syncStatus: CliCommand = async (context, [folder]) => {
   const views = await viewsOf(context, folder)
   if (views.length === 0 && !context.json) context.note(`no folder is synced; ${ADD_HINT}`)
@@ -130,13 +151,15 @@ export const syncStatus: CliCommand = async (context, [folder]) => {
   return statuses.some((one) => one.problemCount + one.conflictCount > 0) ? EXIT_PARTLY : 0
 }
 
+/** Implements `sync conflicts`: lists the conflict copies of one pair or all pairs. */
 export const syncConflicts: CliCommand = async (context, [folder]) => {
   const views = await viewsOf(context, folder)
   for (const { pair, status } of views) {
     for (const path of status.conflicts) {
       const remote = `${pair.remote.replace(/\/$/, '')}/${path}`
       const local = join(pair.local, path)
-      // An upload-only pair makes its copies in the drive. The folder of one that has stopped may hang.
+      // An upload-only pair creates its conflict copies in the drive. Don't touch the folder of a
+      // stopped pair, because it could hang.
       const isHere =
         pair.direction !== 'upload-only' || (status.state !== 'stopped' && existsSync(local))
       if (context.json) context.value({ local: isHere ? local : null, remote })
@@ -154,6 +177,7 @@ export const syncConflicts: CliCommand = async (context, [folder]) => {
   )
 }
 
+/** Converts a pair's status to its `--json` form. */
 export function statusJson(pair: SyncPair, status: SyncStatus, state: string) {
   const { files, pending, diverged, problemCount, problems, conflictCount, conflicts, syncedAtMs } =
     status
@@ -175,7 +199,10 @@ export function statusJson(pair: SyncPair, status: SyncStatus, state: string) {
   }
 }
 
-/** The lines about everything that needs the user. */
+/**
+ * Returns the lines that describe everything in a pair that needs the user's attention: errors,
+ * halts, unsynced files and conflict copies.
+ */
 export function detailsOf(context: CommandContext, pair: SyncPair, status: SyncStatus): string[] {
   const { message, halt, diverged, problems, problemCount, conflicts, conflictCount } = status
   const some = (lines: string[], total: number) => {

@@ -1,4 +1,7 @@
-/** Gets the place, the login and the words of a vault from the user. Secrets are never arguments, which other users can see. */
+/**
+ * Gets a vault's location, credentials and recovery words from the user. Secrets are never taken as
+ * arguments, because other users can see a process's arguments.
+ */
 
 import { readFile } from 'node:fs/promises'
 import { resolve } from 'node:path'
@@ -12,7 +15,10 @@ import { answerTo, isAsked } from '../questions.js'
 const WORDS = 24
 const WORDS_CHARS_MAX = 4096
 
-/** What the flags say about the store. */
+/**
+ * Returns the vault's location, endpoint, region and CA certificate as given on the command line. A
+ * local folder is resolved to an absolute path.
+ */
 export async function givenAddress({ io }: CommandContext, location: unknown, options: Options) {
   const { endpoint, region, endpointCa } = options as Record<string, string | undefined>
   const ca =
@@ -22,7 +28,7 @@ export async function givenAddress({ io }: CommandContext, location: unknown, op
     ))
   if (location === '')
     throw usageError('the location is empty', 'give s3://BUCKET/PREFIX, or a folder')
-  // One letter before a colon is a drive of Windows.
+  // A single letter before a colon is a Windows drive letter, not a URL scheme.
   const isFolder = typeof location === 'string' && !/^[a-z][a-z\d]+:/i.test(location)
   if (isFolder && (endpoint || region || ca)) {
     throw usageError(
@@ -38,7 +44,10 @@ export async function givenAddress({ io }: CommandContext, location: unknown, op
   }
 }
 
-/** The flags, completed by the variables that the tools of AWS read. */
+/**
+ * Returns the address and credentials of a vault. Values that the flags don't give are taken from
+ * the standard AWS environment variables.
+ */
 export async function accessOf(context: CommandContext, given: unknown, options: Options) {
   const { env } = context.io
   const { location = '', endpoint, region, ca = '' } = await givenAddress(context, given, options)
@@ -53,6 +62,10 @@ export async function accessOf(context: CommandContext, given: unknown, options:
   }
 }
 
+/**
+ * Returns the S3 credentials from the AWS environment variables, or prompts for them. Throws a
+ * usage error if they are not set and there is no terminal.
+ */
 export async function loginOf(context: CommandContext): Promise<VaultLogin> {
   const {
     AWS_ACCESS_KEY_ID: accessKeyId,
@@ -72,7 +85,7 @@ export async function loginOf(context: CommandContext): Promise<VaultLogin> {
   }
 }
 
-/** From a prompt or from stdin, on one line or several. */
+/** Reads a vault's 24 recovery words from a prompt or from stdin. They may span several lines. */
 export async function wordsOf(context: CommandContext): Promise<string> {
   const isComplete = (text: string) =>
     (text.match(/\p{L}+/gu)?.length ?? 0) >= WORDS || text.length > WORDS_CHARS_MAX
@@ -84,7 +97,9 @@ export async function wordsOf(context: CommandContext): Promise<string> {
   )
 }
 
-/** Lets a person correct single words, until they are those of a key. */
+/**
+ * Prompts the user to correct individual words until the words form a valid key, and returns them.
+ */
 async function corrected(context: CommandContext, text: string): Promise<string> {
   const { recipientOf } = await import('../../vault/index.js')
   const words: string[] = text.match(/\p{L}+/gu) ?? []

@@ -1,4 +1,7 @@
-/** The commands for a machine that has only the words and the login: `vault snapshots`, `restore` and `rebuild`. */
+/**
+ * The `vault snapshots`, `vault restore` and `vault rebuild` commands, which need only the vault's
+ * location, credentials and recovery words.
+ */
 import { join, resolve } from 'node:path'
 import { DpsError, isWithin, shellWord } from '../../base/index.js'
 import { packageDir } from '../../config/index.js'
@@ -17,7 +20,13 @@ import { accessOf, wordsOf } from './access.js'
 import { chosenVaults, exceptText } from './status.js'
 import { runTask, waitNotices } from './tasks.js'
 
-/** @param options.to if it is set, an attempt that fails leaves the index of the packs to the next one */
+/**
+ * Unlocks a vault, calls `use` with it and closes it again. Returns the exit code from `use`, or 3
+ * if opening the vault produced warnings.
+ *
+ * @param options.to if set, a failed attempt keeps its pack index on disk for the next attempt to
+ *   reuse
+ */
 async function withVault(
   context: CommandContext,
   place: unknown,
@@ -68,6 +77,7 @@ function snapshotJson(snapshot: VaultSnapshot) {
   }
 }
 
+/** Implements `vault snapshots`: lists the snapshots in a vault, without needing a node. */
 export const vaultSnapshots: CliCommand = (context, [place], options) =>
   withVault(context, place, options, async ({ snapshots }) => {
     const rowOf = ({ id, block, storedAtMs, paths, excludedPaths, missing }: VaultSnapshot) => [
@@ -83,7 +93,10 @@ export const vaultSnapshots: CliCommand = (context, [place], options) =>
     return 0
   })
 
-/** Exits with 3 if something could not be restored. */
+/**
+ * Implements `vault restore`: writes files from a vault snapshot to a local folder, without needing
+ * a node. Exits with 3 if anything could not be restored.
+ */
 export const vaultRestore: CliCommand = async (context, [place, given = []], options) => {
   const out = resolve(context.io.cwd, String(options.to))
   const wanted = (given as string[]).map((path) => plainPath(clusterPath(path)))
@@ -99,7 +112,8 @@ export const vaultRestore: CliCommand = async (context, [place, given = []], opt
     return withVault(context, place, options, (vault) => restoreUnnamed(context, vault, out))
   return withVault(context, place, options, async (vault) => {
     const snapshot = vault.choose(choiceOf(options))
-    // Nothing here can tell whether the store hides a newer one. A person can.
+    // Print the snapshot's date. We can't detect whether the store is hiding a newer snapshot, but
+    // the user can.
     if (context.json) context.value({ event: 'snapshot', ...snapshotJson(snapshot) })
     else
       context.line(`restoring the snapshot ${snapshot.id} of ${localTime(snapshot.block.timeMs)}`)
@@ -132,7 +146,10 @@ export const vaultRestore: CliCommand = async (context, [place, given = []], opt
   })
 }
 
-/** Saves the cold files that no snapshot lists, each under its CID. Returns the exit code. */
+/**
+ * Restores the cold files that are not in any snapshot, naming each by its CID. Returns the exit
+ * code.
+ */
 async function restoreUnnamed(
   context: CommandContext,
   vault: UnlockedVault,
@@ -172,7 +189,12 @@ async function newThreads(context: CommandContext): Promise<RunThreads> {
   )
 }
 
-/** The parts of the wanted paths that the snapshot has, none of them below another. @throws NOT_FOUND */
+/**
+ * Returns the parts of the requested paths that the snapshot covers, omitting any path that is
+ * inside another.
+ *
+ * @throws NOT_FOUND if a path is excluded from the snapshot or is outside its folders
+ */
 function coveredPaths(
   wanted: readonly string[],
   { paths, excludedPaths }: VaultSnapshot,
@@ -206,7 +228,8 @@ async function noteOmissions(context: CommandContext): Promise<void> {
   context.note('give each person a new password: dps-node user set NAME --new-password')
   context.note('pair each device again. Its files stay, also those newer than the snapshot:')
   context.note('  1. here: dps-node device invite')
-  // These run on another machine, so they must not get the data directory of this one.
+  // These commands run on another machine, so this machine's data directory must not be added to
+  // them.
   context.noteAsIs('  2. on the device: dps-node device leave --force')
   context.noteAsIs('  3. with the new code: dps-node device join CODE')
   context.noteAsIs('  4. go on syncing: dps-node sync resume')
@@ -215,7 +238,11 @@ async function noteOmissions(context: CommandContext): Promise<void> {
   )
 }
 
-/** Exits with 3 if the vault lacks files. */
+/**
+ * Implements `vault rebuild`: recreates the cluster on this node from a vault snapshot, and waits
+ * for the files to be downloaded. Exits with 3 if there were warnings or some files could not be
+ * restored.
+ */
 export const vaultRebuild: CliCommand = async (context, [place], flags) => {
   context.requireOwnNode('vault rebuild')
   const { client } = await context.running()

@@ -1,4 +1,4 @@
-/** The commands `vault add`, `set`, `rm` and `take-over`. */
+/** The `vault add`, `vault set`, `vault rm` and `vault take-over` commands. */
 import { DpsError, HOUR_MS } from '../../base/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
 import { clusterPath } from '../api/target.js'
@@ -8,12 +8,15 @@ import { answerTo, isAsked } from '../questions.js'
 import { accessOf, givenAddress, loginOf, wordsOf } from './access.js'
 import { chosenVaults } from './status.js'
 
-/** A take-over reads the tables of all packs. */
+/** Timeout for setup calls. It is long because a take-over reads the table of every pack. */
 const SETUP_TIMEOUT_MS = 12 * HOUR_MS
 const WORDS_PER_LINE = 4
 const KEEP_THEM =
   'Without them, nobody can restore the files. Keep them on paper, in another building, with the location and its login.'
-/** Text on the terminal's alternate screen doesn't stay in its scrollback. */
+/**
+ * Escape sequences that enter and leave the terminal's alternate screen, whose text is not saved in
+ * the scrollback.
+ */
 const SCREEN = { enter: '\x1b[?1049h\x1b[H', leave: '\x1b[2J\x1b[?1049l' }
 
 function settingsOf(options: Options) {
@@ -27,16 +30,20 @@ function settingsOf(options: Options) {
   }
 }
 
-/** Returns undefined if the exclusions stay as they are. */
+/**
+ * Returns the folders to exclude according to `--except` or `--no-except`, or undefined if the
+ * exclusions should not change.
+ */
 function exclusionsOf(options: Options): { paths: string[] } | undefined {
   const { except } = options as { except?: string[] | false }
   return except === undefined ? undefined : { paths: (except || []).map(clusterPath) }
 }
 
 /**
- * Lists the folders that a vault now excludes.
+ * Verifies that `--except` took effect, and prints the folders that the vault now excludes.
  *
- * @throws FAILED_PRECONDITION if the node has ignored `--except`, as release 0.2 does with a field that it doesn't know
+ * @throws FAILED_PRECONDITION if the node ignored `--except`, as version 0.2 does with fields that
+ *   it doesn't know
  */
 async function confirmExclusions(context: CommandContext, name: string, flags: Options) {
   if (!flags.except) return
@@ -60,6 +67,10 @@ function noteOverflow(context: CommandContext): void {
   )
 }
 
+/**
+ * Implements `vault add`: generates the recovery words and creates the vault. On a terminal, it
+ * first makes the user confirm that the words are written down.
+ */
 export const vaultAdd: CliCommand = async (context, [given, place], flags) => {
   context.requireOwnNode('vault add')
   const name = String(given)
@@ -75,7 +86,8 @@ export const vaultAdd: CliCommand = async (context, [given, place], flags) => {
     throw error
   }
   if (isPerson) {
-    // Nobody should write down words for a store that then refuses.
+    // Do a dry run first, so that the user doesn't write down words for a store that then rejects
+    // the vault.
     await client.vaults.addVault({ ...request, dryRun: true }, call)
     if (options.isOverflow) noteOverflow(context)
     await confirmWords(context, words.split(' ')).catch(giveUp)
@@ -96,7 +108,12 @@ export const vaultAdd: CliCommand = async (context, [given, place], flags) => {
   context.note(`the first copy begins now; wait for it with: dps-node vault run ${name}`)
 }
 
-/** Shows the words, hides them, and asks for some. @throws CANCELLED if the user gives up */
+/**
+ * Shows the recovery words, hides them, and then asks for some of them. Repeats until the user
+ * answers correctly.
+ *
+ * @throws CANCELLED if the user gives up
+ */
 async function confirmWords(context: CommandContext, words: readonly string[]): Promise<void> {
   const numbered = words.map((word, at) => `${String(at + 1).padStart(4)}. ${word}`)
   const rows = Array.from({ length: words.length / WORDS_PER_LINE }, () =>
@@ -125,6 +142,7 @@ async function knowsWords(context: CommandContext, words: readonly string[]): Pr
   return true
 }
 
+/** Implements `vault set`: changes a vault's settings, location or credentials. */
 export const vaultSet: CliCommand = async (context, [name], flags) => {
   context.requireOwnNode('vault set')
   const { client } = await context.running()
@@ -156,6 +174,7 @@ export const vaultSet: CliCommand = async (context, [name], flags) => {
     )
 }
 
+/** Implements `vault rm`: stops using a vault, without deleting the data in it. */
 export const vaultRemove: CliCommand = async (context, [name]) => {
   const { client } = await context.running()
   await client.vaults.removeVault({ name: String(name) }, { signal: context.signal })
@@ -164,6 +183,10 @@ export const vaultRemove: CliCommand = async (context, [name]) => {
   context.note('its snapshots stay where they are, and its words still restore them')
 }
 
+/**
+ * Implements `vault take-over`: makes this cluster continue backing up to an existing vault,
+ * optionally at a new location.
+ */
 export const vaultTakeOver: CliCommand = async (context, [name, place], flags) => {
   context.requireOwnNode('vault take-over')
   const { client } = await context.running()
@@ -185,7 +208,10 @@ export const vaultTakeOver: CliCommand = async (context, [name, place], flags) =
   if (place !== undefined) noteMove(context, String(name))
 }
 
-/** The node has only listed the new place. */
+/**
+ * Advises the user to check a relocated vault, because the node has only listed the new location
+ * and has not verified its data.
+ */
 function noteMove(context: CommandContext, name: string): void {
   context.note(
     `if this is a copy, keep the original until this finds no damage: dps-node vault check ${name} --all`,

@@ -1,4 +1,4 @@
-/** The commands `vault ls` and `vault status`. */
+/** The `vault ls` and `vault status` commands. */
 import { DpsError } from '../../base/index.js'
 import type { VaultDetails, VaultProgress, VaultSummary } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
@@ -21,7 +21,11 @@ async function allVaults(context: CommandContext): Promise<VaultDetails[]> {
   return (await client.vaults.listVaults({}, { signal: context.signal })).vaults
 }
 
-/** The vault with this name, or else all. @throws NOT_FOUND if there is none */
+/**
+ * Returns the vault with the given name, or all vaults if no name is given.
+ *
+ * @throws NOT_FOUND if there is no matching vault
+ */
 export async function chosenVaults(
   context: CommandContext,
   name: unknown,
@@ -38,6 +42,7 @@ export async function chosenVaults(
   )
 }
 
+/** Implements `vault ls`: lists each vault with its location, size and latest complete backup. */
 export const vaultList: CliCommand = async (context) => {
   const vaults = await allVaults(context)
   const rowOf = ({ summary, location, alerts }: VaultDetails) => [
@@ -52,7 +57,10 @@ export const vaultList: CliCommand = async (context) => {
   if (vaults.length === 0) context.note(`there is no vault; ${ADD_ONE}`)
 }
 
-/** Exits with 3 if a vault has a problem. */
+/**
+ * Implements `vault status`: prints the details of one vault or all vaults. Exits with 3 if any of
+ * them has a problem.
+ */
 export const vaultStatus: CliCommand = async (context, [name]) => {
   const vaults = await (name === undefined ? allVaults(context) : chosenVaults(context, name))
   if (vaults.length === 0) context.note(`there is no vault; ${ADD_ONE}`)
@@ -111,11 +119,12 @@ function screen(context: CommandContext, vault: VaultDetails): void {
     row('Problem', [message, context.hint(hint)].filter(Boolean).join('; '))
 }
 
+/** Describes the progress of a running vault task, for example `backing up: 1.5 GiB so far`. */
 export function activityText({ task, doneBytes, notice }: VaultProgress): string {
   return `${DOING[task] ?? task}: ${humanBytes(doneBytes)} so far${notice && '; waiting for the store'}`
 }
 
-/** The line of `status`. */
+/** Returns the one-line summary of a vault that the `status` command shows. */
 export function summaryText(summary: VaultSummary): string {
   const { name, checkedAtMs, coldBytes } = summary
   const tried = checkedAtMs === 0 ? 'no restore tried yet' : `restore tried ${ago(checkedAtMs)}`
@@ -128,17 +137,25 @@ function copyText(summary: VaultSummary): string {
   return `complete copy of ${ago(completeAtMs)}${exceptText(summary)}`
 }
 
-/** Continues a text that calls a backup complete, like " except for /anna". Empty without exclusions. */
+/**
+ * Returns the suffix that qualifies "complete" in a message about a backup, such as " except for
+ * /anna". Returns an empty string if nothing is excluded.
+ */
 export function exceptText({ excludedPaths = [] }: { excludedPaths?: string[] | undefined }) {
   return excludedPaths.length > 0 ? ` except for ${shown(excludedPaths.join(', '))}` : ''
 }
 
+/** Describes whether files can currently move to the overflow vault when the disks fill up. */
 export function overflowText({ name, takesOverflow }: VaultSummary): string {
   return takesOverflow
     ? `files move to ${name} when the disks fill; its room is not known`
     : `no files can move to ${name} now, so only the room on the disks is free`
 }
 
+/**
+ * Describes the cold files in a vault: their number and size, whether another vault backs them up,
+ * and how many are lost or unavailable.
+ */
 export function coldText(summary: VaultSummary): string {
   const { coldFiles, coldBytes, coldBackup, lostColdFiles, unavailableColdFiles } = summary
   const parts = summary.coldSegments > 0 ? ' and parts of others' : ''
@@ -156,10 +173,12 @@ function ago(timeMs: number): string {
   return `${humanTime(Math.max(0, Date.now() - timeMs))} ago`
 }
 
+/** Formats a timestamp in milliseconds as ISO 8601. Returns null for 0, which means "never". */
 export function isoOrNull(timeMs: number): string | null {
   return timeMs === 0 ? null : new Date(timeMs).toISOString()
 }
 
+/** Converts a vault's summary to its `--json` form. */
 export function summaryJson({
   name,
   completeAtMs,

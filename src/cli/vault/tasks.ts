@@ -1,4 +1,7 @@
-/** The commands `vault run`, `check` and `prune`. They exit with 3 if they have found a problem. */
+/**
+ * The `vault run`, `vault check` and `vault prune` commands. They exit with 3 if they find a
+ * problem.
+ */
 import { DpsError, toDpsError } from '../../base/index.js'
 import type { RunVaultTaskResponse_Report as Report, VaultDetails } from '../../contract/index.js'
 import type { VaultTask } from '../../vault/index.js'
@@ -9,7 +12,10 @@ import { count, grouped, humanBytes, localTime, shown } from '../output/format.j
 import { confirmLoss } from '../questions.js'
 import { activityText, chosenVaults, exceptText, isoOrNull } from './status.js'
 
-/** Returns a function that prints why a job waits for its store, once for each wait. An empty notice ends a wait. */
+/**
+ * Returns a callback that prints why a task is waiting for the vault's store, without repeating the
+ * same notice. An empty notice signals that the wait is over.
+ */
 export function waitNotices(context: CommandContext): (notice: string) => void {
   let last = ''
   return (notice) => {
@@ -18,7 +24,10 @@ export function waitNotices(context: CommandContext): (notice: string) => void {
   }
 }
 
-/** Runs a task on the writer of a vault, and prints its problems. */
+/**
+ * Runs a task on the node that writes to a vault, prints its progress and problems, and returns its
+ * report.
+ */
 export async function runTask(
   context: CommandContext,
   name: string,
@@ -56,7 +65,10 @@ export async function runTask(
   throw unfinished()
 }
 
-/** A task that would give something up only lists it. It runs again if the user agrees. */
+/**
+ * Runs a task that may discard data. The first run only lists what would be lost; if the user
+ * confirms, the task runs again to discard it.
+ */
 async function runConfirmed(
   context: CommandContext,
   name: string,
@@ -91,7 +103,7 @@ function printPlan(
   for (const { action, name: object, reason, freedBytes } of steps) {
     if (context.json) context.value({ event: 'step', name, action, object, reason, freedBytes })
     else {
-      // The first digits of the hash are enough to find an object.
+      // The first few digits of the hash are enough to identify an object.
       const short = object.slice(0, -52)
       context.line(shown(`${action} ${short} (frees ${humanBytes(freedBytes)}): ${reason}`))
     }
@@ -99,7 +111,10 @@ function printPlan(
   if (stepCount > steps.length) context.note(`and ${grouped(stepCount - steps.length)} more`)
 }
 
-/** The task itself has succeeded, so this doesn't change the exit code. */
+/**
+ * Prints the vault's alerts about a diverged branch or a nested vault again. They don't affect the
+ * exit code, because the task itself succeeded.
+ */
 async function repeatWarnings(context: CommandContext, name: string): Promise<void> {
   const [vault] = await chosenVaults(context, name)
   for (const { id, message, hint } of vault!.alerts)
@@ -111,7 +126,10 @@ function isClean({ findings, problemCount }: Report): boolean {
   return findings.length + problemCount === 0
 }
 
-/** Without a name, one vault that fails doesn't keep the others from their turn. */
+/**
+ * Creates a command that runs a task on the named vault, or on every vault if no name is given. A
+ * failure in one vault doesn't prevent the task from running on the others.
+ */
 function taskCommand(
   task: VaultTask | 'plan',
   outcomeOf: (
@@ -150,6 +168,10 @@ function taskCommand(
   }
 }
 
+/**
+ * Implements `vault run`: backs up to one vault or all vaults now, and waits for the backup to
+ * finish.
+ */
 export const vaultRun = taskCommand(
   'backup',
   ({ snapshotId, isComplete, files, uploadedBytes, storedBytes }, vault) => ({
@@ -158,6 +180,10 @@ export const vaultRun = taskCommand(
   }),
 )
 
+/**
+ * Implements `vault check`: tests a restore from one vault or all vaults, and reports any
+ * corruption.
+ */
 export const vaultCheck = taskCommand('check', (report) => {
   const { files, packs, checkedPacks } = report
   const fields = { ok: isClean(report) && report.isComplete, files, packs, checkedPacks }
@@ -175,6 +201,10 @@ export const vaultCheck = taskCommand('check', (report) => {
   }
 })
 
+/**
+ * Implements `vault prune`: deletes data that no retained snapshot needs, or only lists it with
+ * `--dry-run`.
+ */
 export const vaultPrune: CliCommand = (context, args, options) =>
   (options.dryRun ? planPrune : runPrune)(context, args, options)
 

@@ -1,4 +1,4 @@
-/** Calculates the parity shards of a stripe, and restores lost shards. */
+/** Computes the parity shards of a stripe and reconstructs lost shards. */
 import { setImmediate } from 'node:timers/promises'
 import { type AbortOptions, DpsError, plural } from '../../base/index.js'
 import { type Kernel, plainKernel } from './kernel.js'
@@ -7,12 +7,16 @@ import { conversion, DATA_SHARDS_MAX, PARITY_SHARDS_MAX } from './matrix.js'
 import { wasmKernel } from './wasm-kernel.js'
 
 /**
- * Input bytes after which other work may run. They take less than 1 ms, and 15 ms on machines without SIMD.
+ * Number of input bytes to process before yielding to the event loop. This much takes less than 1
+ * ms, or 15 ms on machines without SIMD.
  */
 const TURN_BYTES = 3 * 1024 * 1024
 
 export interface Shard {
-  /** Data shards have the numbers from 0, and the parity shards follow. */
+  /**
+   * Index of the shard within its stripe. Data shards are numbered from 0, followed by the parity
+   * shards.
+   */
   number: number
   bytes: Uint8Array
 }
@@ -25,8 +29,9 @@ function kernel(): Kernel {
 }
 
 /**
- * Overwrites `parity` with the parity shards of `data`: systematic Reed-Solomon over GF(2^8) with a Cauchy matrix
- * (see `matrix.ts`). Data shards may have different lengths, and the parity must be as long as the longest.
+ * Computes the parity shards of `data` and writes them into `parity`, using systematic Reed-Solomon
+ * coding over GF(2^8) with a Cauchy matrix (see `matrix.ts`). Data shards may differ in length, and
+ * each parity buffer must be as long as the longest of them.
  *
  * @throws INVALID_ARGUMENT unless there are 1 to 16 data shards and at most 4 parity shards
  */
@@ -41,14 +46,16 @@ export function encodeParity(
 }
 
 /**
- * Calculates the shards `to` and overwrites their bytes. Nothing checks the result:
- * a wrong byte in one of the other shards makes wrong bytes here, so compare the hashes.
+ * Reconstructs the shards in `to` from those in `from`, overwriting their buffers. The result is
+ * not verified: a corrupt input shard produces corrupt output, so the caller should compare hashes.
  *
- * No bytes may change before this settles. After an abort, the bytes of `to` are undefined.
+ * None of the buffers may be modified until the promise settles. After an abort, the contents of
+ * `to` are undefined.
  *
- * @param from shards that exist, at least as many as the stripe has data shards. Further shards are ignored.
- * @param to each as long as the shard was
- * @throws INVALID_ARGUMENT if there are not enough shards, or more than a stripe can have
+ * @param from the available shards, at least as many as the stripe has data shards. Extra shards
+ *   are ignored.
+ * @param to the shards to reconstruct, each with a buffer of the shard's original length
+ * @throws INVALID_ARGUMENT if there are too few shards, or more than a stripe can have
  */
 export async function rebuildShards(
   dataShards: number,
@@ -56,7 +63,8 @@ export async function rebuildShards(
   to: readonly Shard[],
   { signal }: AbortOptions = {},
 ): Promise<void> {
-  // Parity shards are used in their order, because the first one needs the least work.
+  // Prefer shards with lower numbers, because the first parity shard is the cheapest to decode
+  // with.
   const used = [...from].sort((a, b) => a.number - b.number).slice(0, dataShards)
   checkShards(dataShards, used, to)
   const numbers = (shards: readonly Shard[]) => shards.map(({ number }) => number)

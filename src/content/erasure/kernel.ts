@@ -2,12 +2,13 @@
 import { multiply } from './field.js'
 
 /**
- * Sets each output to the sum of all inputs, multiplied by their coefficients in GF(2^8).
+ * The inner loop of erasure coding. It sets each output to a linear combination of the inputs over
+ * GF(2^8).
  *
- * Inputs may have different lengths, as if zeros followed the shorter ones. Of each output, as many
- * bytes are calculated as it has. Inputs and outputs must not share memory.
+ * Inputs may differ in length; shorter ones are treated as zero-padded. Each output is computed to
+ * its own length. Inputs and outputs must not overlap in memory.
  *
- * @param rows one for each output, with one coefficient for each input
+ * @param rows one row per output, each with one coefficient per input
  */
 export type Kernel = (
   rows: readonly Uint8Array[],
@@ -15,10 +16,13 @@ export type Kernel = (
   outputs: readonly Uint8Array[],
 ) => void
 
-/** Bytes that are calculated at once. The sums of a piece of this size stay in the processor's cache. */
+/** Number of bytes processed at a time. At this size, the partial sums stay in the CPU cache. */
 const PIECE_BYTES = 4096
 
-/** For processors without SIMD. One table lookup gives the products for up to four outputs. */
+/**
+ * The fallback kernel for machines without SIMD. A single table lookup yields the products for up
+ * to four outputs.
+ */
 export const plainKernel: Kernel = (rows, inputs, outputs) => {
   for (let first = 0; first < rows.length; first += 4) {
     addProducts(rows.slice(first, first + 4), inputs, outputs.slice(first, first + 4))

@@ -1,24 +1,31 @@
-/** The Reed-Solomon coding matrix: the coefficients that calculate a shard from other shards of its stripe. */
+/**
+ * The Reed-Solomon coding matrix, which provides the coefficients for computing a shard from the
+ * other shards of its stripe.
+ */
 import { divide, multiply } from './field.js'
 
-/** Largest number of data shards in a stripe. */
+/** Maximum number of data shards in a stripe. */
 export const DATA_SHARDS_MAX = 16
-/** Largest number of parity shards in a stripe. */
+/** Maximum number of parity shards in a stripe. */
 export const PARITY_SHARDS_MAX = 4
 
 /**
- * The coefficient of a data shard in a parity shard.
+ * Returns the coefficient with which data shard `data` contributes to parity shard `parity`.
  *
- * This is a Cauchy matrix, 1 / (x + y) with x = 16 to 19 and y = 0 to 15, so any lost shards can be
- * calculated from the others. Each column is scaled so that the first parity shard is the plain XOR
- * of the data, which is fast. The coefficients don't depend on the number of data shards: a stripe
- * with fewer of them has the same parity as one that is filled up with zeros.
+ * The coefficients form a Cauchy matrix, 1 / (x + y) with x = 16 to 19 and y = 0 to 15, so any
+ * combination of lost shards, up to the number of parity shards, can be reconstructed. Each column
+ * is scaled so that the first parity shard is the plain XOR of the data, which is fast to compute.
+ * The coefficients don't depend on the number of data shards, so a short stripe has the same parity
+ * as a full one padded with zeros.
  */
 export function parityCoefficient(parity: number, data: number): number {
   return divide(DATA_SHARDS_MAX ^ data, (DATA_SHARDS_MAX + parity) ^ data)
 }
 
-/** Returns the coefficients of the data shards in a shard: data shards come first, then parity. */
+/**
+ * Returns the generator matrix row for a shard: its coefficient for each data shard. Shards are
+ * numbered data first, then parity.
+ */
 function coefficientsOf(shard: number, dataShards: number): Uint8Array {
   return Uint8Array.from({ length: dataShards }, (_, data) => {
     if (shard < dataShards) return shard === data ? 1 : 0
@@ -27,9 +34,10 @@ function coefficientsOf(shard: number, dataShards: number): Uint8Array {
 }
 
 /**
- * Returns one row for each shard in `to`, with one coefficient for each shard in `from`.
+ * Returns the matrix that computes the shards numbered `to` from the shards numbered `from`. It has
+ * one row per entry of `to` and one column per entry of `from`.
  *
- * @param from as many different shards as the stripe has data shards
+ * @param from distinct shard numbers, exactly as many as the stripe has data shards
  */
 export function conversion(
   dataShards: number,
@@ -46,7 +54,9 @@ export function conversion(
   })
 }
 
-/** Gauss-Jordan elimination. The matrix must have an inverse, and is overwritten. */
+/**
+ * Inverts a matrix by Gauss-Jordan elimination. The input must be invertible, and is overwritten.
+ */
 function inverse(matrix: Uint8Array[]): Uint8Array[] {
   const result = matrix.map((_, i) => Uint8Array.from(matrix, (_row, j) => (i === j ? 1 : 0)))
   for (let column = 0; column < matrix.length; column++) {

@@ -1,4 +1,7 @@
-/** Calculates the parity of an extent, and chunks that are lost. One stripe at a time is in memory. */
+/**
+ * Erasure-codes an extent into slices and reconstructs lost chunks, holding one stripe in memory at
+ * a time.
+ */
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, DpsError, plural } from '../../base/index.js'
 import { FileTreeBuilder } from '../builders.js'
@@ -38,16 +41,19 @@ export interface Slice {
   sizeBytes: number
 }
 
-/** New blocks for each slice, in the order of the slices. */
+/** The new blocks to store for each slice, indexed by slice number. */
 export type SliceBlocks = NewBlock[][]
 
 export interface SliceEncoderInit extends AbortOptions {
   code: ErasureCode
-  /** See {@link SliceName.id}. */
+  /** The random ID shared by all slices of this encoding. See {@link SliceName.id}. */
   id: number
 }
 
-/** Erasure codes an extent while its chunks arrive. Between calls it keeps less than one stripe in memory. */
+/**
+ * Erasure-codes an extent incrementally as its chunks arrive. Between calls, it buffers less than
+ * one stripe of data.
+ */
 export class SliceEncoder {
   readonly #init: SliceEncoderInit
   readonly #chunks: StripedChunk[] = []
@@ -59,10 +65,11 @@ export class SliceEncoder {
   }
 
   /**
-   * Adds the next chunks. Calls may overlap: the chunks are striped in the order of the calls.
+   * Appends chunks and encodes every stripe that they complete. Calls may overlap, and the chunks
+   * are striped in call order.
    *
-   * @param chunks their bytes must not change any more
-   * @returns the shards of the stripes that are full now
+   * @param chunks the next chunks, whose bytes must not be modified afterwards
+   * @returns the shards of the newly completed stripes, grouped by slice
    */
   add(chunks: readonly NewBlock[]): Promise<SliceBlocks> {
     const full: NewBlock[][] = []
@@ -74,9 +81,12 @@ export class SliceEncoder {
   }
 
   /**
-   * @param manifests those that lead from the file_ids in the extent to its chunks. At least one
-   * @returns `blocks`: the last stripe, the map, and the manifests of the slices
-   * @throws INVALID_ARGUMENT if a slice would have over a thousand short chunks
+   * Encodes the last stripe, builds the stripe map, and returns the finished slices.
+   * @param manifests the manifests that lead from the extent's file_ids to its chunks. There must
+   *   be at least one
+   * @returns the slices, and in `blocks` what remains to be stored: the last stripe, the map and
+   *   the slices' manifests
+   * @throws INVALID_ARGUMENT if a slice would have more than a thousand short chunks
    */
   async finish(
     manifests: readonly Uint8Array[],
@@ -115,7 +125,7 @@ export class SliceEncoder {
       const digests = parity.then((all) =>
         stripes[i]!.length > 1 ? all.map((each) => each.digest) : [],
       )
-      // The error is thrown below.
+      // Avoid an unhandled rejection. The error is thrown by the `await` below.
       digests.catch(() => {})
       this.#parity.push(digests)
     }
@@ -125,7 +135,10 @@ export class SliceEncoder {
     )
   }
 
-  /** In a stripe of one chunk, each parity shard is the chunk itself. */
+  /**
+   * Computes the parity shards of a stripe. If the stripe has only one chunk, each parity shard is
+   * that chunk itself.
+   */
   async #parityOf(data: readonly NewBlock[]): Promise<NewBlock[]> {
     const { code } = this.#init
     if (data.length === 1) return Array(code.parity).fill(data[0])
@@ -138,8 +151,8 @@ export class SliceEncoder {
 }
 
 /**
- * Leaves out the manifests that `manifestsIn` can derive. The first one always stays, because the rest is stored
- * as a chunk, and a chunk can't be empty.
+ * Filters out the manifests that `manifestsIn` can derive from the chunks. The first manifest is
+ * always kept, because the result is stored as a chunk, and a chunk can't be empty.
  */
 async function withoutDerived(
   manifests: readonly Uint8Array[],
@@ -150,7 +163,10 @@ async function withoutDerived(
   return manifests.filter((bytes, i) => i === 0 || !derived.has(digestKey(sha256(bytes))))
 }
 
-/** For each chunk, the manifest of a file that consists of this chunk, with the default chunking. */
+/**
+ * Yields, for each chunk that is small enough, the manifest of a file consisting of just that chunk
+ * under the default chunking.
+ */
 async function* derivedManifests(chunks: readonly StripedChunk[]): AsyncGenerator<ManifestBlock> {
   for (const { digest, sizeBytes } of chunks) {
     if (sizeBytes > chunkSizeAt(AUTO_CHUNKING, 0)) continue
@@ -163,10 +179,11 @@ async function* derivedManifests(chunks: readonly StripedChunk[]): AsyncGenerato
 }
 
 /**
- * The manifests of all files in an extent, by `digestKey`.
+ * Returns the manifests of all files in an extent, keyed by `digestKey`. This includes the
+ * derivable manifests that were omitted from storage.
  *
- * @param packed the bytes of the chunk `StripeMap.manifests`
- * @throws DATA_LOSS if they are malformed
+ * @param packed the bytes of the chunk that `StripeMap.manifests` refers to
+ * @throws DATA_LOSS if `packed` is malformed
  */
 export async function manifestsIn(
   { chunks, leavesOut }: StripeMap,
@@ -180,20 +197,24 @@ export async function manifestsIn(
   return found
 }
 
-/** The chunks at the start of a slice. */
+/** The decoded header chunks at the start of a slice. */
 export interface SliceHead {
   name: SliceName
   map: StripeMap
-  /** The chunk that contains the map. */
+  /** The digest and size of the chunk that contains the stripe map. */
   encoded: StripedChunk
-  /** Chunks that are in every slice, and the manifests of the files, by digest. */
+  /**
+   * The chunks that all slices have in common, plus the manifests of the extent's files, keyed by
+   * digest.
+   */
   blocks: Map<string, Uint8Array>
 }
 
 /**
- * Loads the first three chunks of a slice: its name, the stripe map and the manifests.
+ * Loads and decodes the first three chunks of a slice: its name, the stripe map and the packed
+ * manifests.
  *
- * @throws DATA_LOSS if the content is not a slice
+ * @throws DATA_LOSS if the CID doesn't refer to a slice
  */
 export async function readSliceHead(
   slice: CID,
@@ -217,9 +238,10 @@ export async function readSliceHead(
 }
 
 /**
- * Builds the name and the manifests of a slice. If its chunks are too short for a composed file, zeros follow them.
+ * Builds and emits the name chunk and the manifests of a slice. If the slice's chunks are too short
+ * on average for a composed file, a chunk of zeros is appended as padding.
  *
- * @param encoded the chunk that contains the map
+ * @param encoded the chunk that contains the stripe map
  */
 export async function buildSlice(
   map: StripeMap,
@@ -248,11 +270,11 @@ export async function buildSlice(
 }
 
 /**
- * Calculates a lost chunk from the others of its stripe.
+ * Reconstructs a lost chunk from the other shards of its stripe, and verifies its digest.
  *
- * @param load returns undefined if no node has the chunk
- * @returns undefined if the map doesn't contain the chunk
- * @throws DATA_LOSS if too few of the others are left
+ * @param load loads a shard, or returns undefined if no node has it
+ * @returns the chunk, or undefined if the map doesn't list it
+ * @throws DATA_LOSS if too few shards remain
  */
 export async function rebuildChunk(
   map: StripeMap,
@@ -269,7 +291,7 @@ export async function rebuildChunk(
     digestKey(chunk.digest) === key ? [] : [{ number: i, chunk }],
   )
   const found: Shard[] = []
-  // Each shard that no node has is replaced by the next one in the list.
+  // Load only as many shards as needed, trying the next candidate for each one that is unavailable.
   while (found.length < dataShards && waiting.length > 0) {
     const some = waiting.splice(0, dataShards - found.length)
     const loaded = await Promise.all(some.map(({ chunk }) => load(chunk, options)))

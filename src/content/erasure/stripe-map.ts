@@ -1,23 +1,30 @@
 /**
- * Divides the chunks of an extent into stripes, and the shards of all stripes into slices, one for each holder.
+ * Divides the chunks of an extent into stripes, and distributes the shards of all stripes over
+ * slices, one slice per holder.
  *
- * A slice is a composed file: its name, the stripe map, the manifests of the extent's files, and one shard of
- * each stripe. So a holder stores, checks and sends a slice like any other file. Each slice contains the map
- * of all slices.
+ * A slice is a composed file that consists of its name, the stripe map, the manifests of the
+ * extent's files, and one shard of each stripe. A holder can therefore store, verify and send a
+ * slice like any other file. The stripe map in each slice describes all of the slices.
  */
 import { assert, DpsError } from '../../base/index.js'
 import { compareDigests, DIGEST_BYTES, type Digest } from '../cid.js'
 import { COMPOSED_AVERAGE_BYTES_MIN } from '../shape.js'
 import { DATA_SHARDS_MAX, PARITY_SHARDS_MAX } from './matrix.js'
 
-/** The most chunks of an extent that can be striped. The map of an extent with more could exceed a chunk. */
+/**
+ * Maximum number of chunks in an erasure-coded extent. With more, the stripe map might not fit into
+ * a single chunk.
+ */
 export const STRIPED_CHUNKS_MAX = 16_384
 
 /** The parameters of a Reed-Solomon code, written like `4+2`. */
 export interface ErasureCode {
   /** Number of data shards in a stripe. */
   data: number
-  /** Number of parity shards in a stripe. This many holders may be lost. */
+  /**
+   * Number of parity shards in a stripe, which is also the number of holders whose loss can be
+   * tolerated.
+   */
   parity: number
 }
 
@@ -26,44 +33,63 @@ export interface StripedChunk {
   sizeBytes: number
 }
 
-/** Lists all shards of an erasure coded extent. See docs/internals/formats.md#erasure-coding. */
+/**
+ * Describes all shards of an erasure-coded extent. See docs/internals/formats.md#erasure-coding.
+ */
 export interface StripeMap {
   code: ErasureCode
-  /** The chunks of all files in the extent, in their order. */
+  /** The data chunks of all files in the extent, in order. */
   chunks: readonly StripedChunk[]
-  /** The chunk with the manifests of these files; see `packManifests`. */
+  /** The chunk that contains the packed manifests of the extent's files; see `packManifests`. */
   manifests: StripedChunk
-  /** True if manifests of files with one chunk were left out, because they follow from the chunks. */
+  /**
+   * True if the manifests of single-chunk files were omitted, because they can be derived from the
+   * chunks.
+   */
   leavesOut: boolean
-  /** The parity shards of each stripe. Empty for a stripe of one chunk: each parity shard is the chunk itself. */
+  /**
+   * The digests of each stripe's parity shards. The list is empty for a single-chunk stripe, where
+   * each parity shard is the chunk itself.
+   */
   parity: readonly (readonly Digest[])[]
 }
 
 export interface Stripe {
   dataShards: number
-  /** Data shards first, then parity shards. */
+  /** The stripe's data shards, followed by its parity shards. */
   shards: readonly StripedChunk[]
 }
 
-/** The second format is used for maps that leave out manifests. */
+/**
+ * The format versions of a stripe map. Version 2 marks a map whose derivable manifests were
+ * omitted.
+ */
 const FORMATS = [1, 2] as const
 const SIZE_BYTES = 4
 const REF_BYTES = DIGEST_BYTES + SIZE_BYTES
 const HEADER_BYTES = 3 + SIZE_BYTES + REF_BYTES
 
-/** The number of slices, and so of holders. */
+/**
+ * Returns the number of slices that an erasure code produces, which equals the number of holders.
+ */
 export function sliceCount({ data, parity }: ErasureCode): number {
   return data + parity
 }
 
-/** Whether a code is supported: 2 to 16 data shards, and 1 to 4 parity shards. */
+/**
+ * Checks whether an erasure code is supported: it must have 2 to 16 data shards and 1 to 4 parity
+ * shards.
+ */
 export function isErasureCode({ data, parity }: ErasureCode): boolean {
   const isWithin = (value: number, min: number, max: number) =>
     Number.isInteger(value) && value >= min && value <= max
   return isWithin(data, 2, DATA_SHARDS_MAX) && isWithin(parity, 1, PARITY_SHARDS_MAX)
 }
 
-/** Reads a code like `4+2`: 4 data shards and 2 parity shards. Returns undefined for any other text. */
+/**
+ * Parses an erasure code such as `4+2` (4 data shards and 2 parity shards). Returns undefined if
+ * the text is not a supported code.
+ */
 export function erasureCodeOf(text: string): ErasureCode | undefined {
   const [, data, parity] = /^([1-9]\d?)\+(\d)$/.exec(text) ?? []
   const code = { data: Number(data), parity: Number(parity) }
@@ -74,7 +100,10 @@ function stripeCount({ data }: ErasureCode, chunks: number): number {
   return Math.ceil(chunks / data)
 }
 
-/** Returns the shards of a stripe. @param at its number, from 0. The stripe must exist */
+/**
+ * Returns the data and parity shards of one stripe.
+ * @param at the zero-based index of the stripe, which must exist
+ */
 export function stripeAt({ code, chunks, parity }: StripeMap, at: number): Stripe {
   const data = chunks.slice(at * code.data, (at + 1) * code.data)
   const [first] = data
@@ -87,7 +116,10 @@ export function stripeAt({ code, chunks, parity }: StripeMap, at: number): Strip
   return { dataShards: data.length, shards: [...data, ...others] }
 }
 
-/** The stripe that contains a chunk, as data or as parity. */
+/**
+ * Finds the stripe that contains the given chunk as a data or parity shard. Returns undefined if
+ * there is none.
+ */
 export function stripeWith(map: StripeMap, digest: Digest): (Stripe & { at: number }) | undefined {
   const isIt = (other: Digest) => other[0] === digest[0] && compareDigests(other, digest) === 0
   const chunk = map.chunks.findIndex((each) => isIt(each.digest))
@@ -97,15 +129,18 @@ export function stripeWith(map: StripeMap, digest: Digest): (Stripe & { at: numb
 }
 
 export interface SliceName {
-  /** A random number that all slices of one coding share. Below 2^53. */
+  /** A random ID below 2^53, shared by all slices from the same encoding of an extent. */
   id: number
-  /** The number of the slice, from 0. */
+  /** The zero-based index of the slice. */
   slice: number
 }
 
 const NAME_BYTES = 9
 
-/** The first chunk of a slice. Because of it, extents with equal bytes have different slices. */
+/**
+ * Encodes a slice's name as its first chunk. The name ensures that extents with identical data
+ * still get distinct slices.
+ */
 export function sliceName({ id, slice }: SliceName): Uint8Array {
   const out = new Uint8Array(NAME_BYTES)
   new DataView(out.buffer).setBigUint64(0, BigInt(id))
@@ -113,7 +148,10 @@ export function sliceName({ id, slice }: SliceName): Uint8Array {
   return out
 }
 
-/** Decodes the first chunk of a slice: u64 id (big-endian), u8 slice. Undefined if it doesn't have 9 bytes. */
+/**
+ * Decodes the first chunk of a slice: a big-endian u64 ID followed by a u8 slice index. Returns
+ * undefined if the chunk is not 9 bytes long.
+ */
 export function sliceNameOf(chunk: Uint8Array): SliceName | undefined {
   if (chunk.length !== NAME_BYTES) return undefined
   const view = new DataView(chunk.buffer, chunk.byteOffset)
@@ -121,10 +159,10 @@ export function sliceNameOf(chunk: Uint8Array): SliceName | undefined {
 }
 
 /**
- * The chunks of a slice after its name. The shards rotate from stripe to stripe, so that each slice has as many data
- * shards as the others, and all holders serve reads.
+ * Returns the chunks of a slice that follow its name. Shards rotate among the slices from stripe to
+ * stripe, so that data shards are spread evenly and all holders serve reads.
  *
- * @param encoded the chunk that contains the map
+ * @param encoded the chunk that contains the stripe map
  */
 export function sliceChunks(map: StripeMap, encoded: StripedChunk, slice: number): StripedChunk[] {
   const refs = [encoded, map.manifests]
@@ -135,13 +173,16 @@ export function sliceChunks(map: StripeMap, encoded: StripedChunk, slice: number
   return refs
 }
 
-/** The number of the shard that a slice has in a stripe. */
+/** Returns the index of the shard that the given slice stores for the given stripe. */
 export function shardOfSlice(code: ErasureCode, stripe: number, slice: number): number {
   const slices = sliceCount(code)
   return (slice + slices - (stripe % slices)) % slices
 }
 
-/** The space that all slices of these chunks take together. Short chunks count with the zeros that they may need. */
+/**
+ * Estimates the total size, in bytes, of all slices for the given chunks, including the zero
+ * padding that short chunks may need.
+ */
 export function slicesBytes(code: ErasureCode, chunks: readonly StripedChunk[]): number {
   const map = HEADER_BYTES + chunks.length * (REF_BYTES + (code.parity / code.data) * DIGEST_BYTES)
   let bytes = sliceCount(code) * map
@@ -154,7 +195,10 @@ export function slicesBytes(code: ErasureCode, chunks: readonly StripedChunk[]):
   return bytes
 }
 
-/** Encodes the map as one chunk (docs/internals/formats.md#erasure-coding). It must have 1 to 16,384 chunks. */
+/**
+ * Encodes a stripe map as a single chunk (docs/internals/formats.md#erasure-coding). The map must
+ * list 1 to 16,384 chunks.
+ */
 export function encodeStripeMap(map: StripeMap): Uint8Array {
   const { code, chunks, manifests, parity, leavesOut } = map
   const isPossible = isErasureCode(code) && chunks.length > 0 && chunks.length <= STRIPED_CHUNKS_MAX
@@ -179,7 +223,10 @@ export function encodeStripeMap(map: StripeMap): Uint8Array {
   return out
 }
 
-/** @throws DATA_LOSS if the bytes are not a stripe map */
+/**
+ * Decodes a stripe map. The returned digests are views of `bytes`.
+ * @throws DATA_LOSS if the bytes are not a valid stripe map
+ */
 export function decodeStripeMap(bytes: Uint8Array): StripeMap {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   const format = FORMATS.find((each) => each === bytes[0])
@@ -213,7 +260,10 @@ function malformed(what: string): DpsError {
   return new DpsError('DATA_LOSS', `a stripe map is malformed: ${what}`)
 }
 
-/** Puts manifests into one chunk, because a holder must keep them without the chunks that they list. */
+/**
+ * Packs manifests into one chunk, each prefixed with its length. They are stored as plain data
+ * because a holder must keep them without having all the chunks that they reference.
+ */
 export function packManifests(manifests: readonly Uint8Array[]): Uint8Array {
   const out = new Uint8Array(manifests.reduce((sum, { length }) => sum + SIZE_BYTES + length, 0))
   const view = new DataView(out.buffer)
@@ -226,7 +276,10 @@ export function packManifests(manifests: readonly Uint8Array[]): Uint8Array {
   return out
 }
 
-/** @throws DATA_LOSS if the bytes are not packed manifests */
+/**
+ * Yields the manifests in a chunk created by `packManifests`.
+ * @throws DATA_LOSS if the chunk is malformed
+ */
 export function* unpackManifests(packed: Uint8Array): Generator<Uint8Array> {
   const view = new DataView(packed.buffer, packed.byteOffset, packed.byteLength)
   for (let at = 0; at < packed.length; ) {

@@ -1,19 +1,25 @@
-/** The kernel in WebAssembly. `scripts/erasure-kernel.mjs` has its code. */
+/**
+ * Runs the WebAssembly version of the erasure-coding kernel. Its source is in
+ * `scripts/erasure-kernel.mjs`.
+ */
 import { setFlagsFromString } from 'node:v8'
 import { multiply } from './field.js'
 import type { Kernel } from './kernel.js'
 import { DATA_SHARDS_MAX, PARITY_SHARDS_MAX } from './matrix.js'
 
 /**
- * Bytes of each input that are copied into the WebAssembly memory at once. So the inputs and outputs
- * stay in the processor's L2 cache. Must be a multiple of 32, the kernel's step.
+ * Number of bytes of each input that are copied into WebAssembly memory at a time, chosen so that
+ * inputs and outputs stay in the L2 cache. Must be a multiple of 32, the kernel's step size.
  */
 const PIECE_BYTES = 32 * 1024
 
-/** Not a power of two. Otherwise equal positions of all inputs would compete for the same cache lines. */
+/**
+ * Distance, in bytes, between consecutive inputs in WebAssembly memory. It is not a power of two,
+ * because the same position in every input would then compete for the same cache lines.
+ */
 const STRIDE = PIECE_BYTES + 64
 
-/** Two tables with 16 entries for each coefficient. */
+/** Size, in bytes, of the lookup tables for one coefficient: two tables of 16 entries. */
 const TABLES_BYTES = 32
 
 const INPUTS_AT = DATA_SHARDS_MAX * PARITY_SHARDS_MAX * TABLES_BYTES
@@ -31,14 +37,17 @@ interface KernelExports extends Record<'xor' | `mix${1 | 2 | 3}${'' | 'xor'}`, K
   memory: { buffer: ArrayBuffer }
 }
 
-/** The part of WebAssembly that this file uses. The types of Node.js lack it. */
+/**
+ * The subset of the WebAssembly API that this file uses. The Node.js type definitions don't include
+ * it.
+ */
 interface WebAssemblyApi {
   validate(code: Uint8Array): boolean
   Module: new (code: Uint8Array) => object
   Instance: new (module: object) => { exports: unknown }
 }
 
-/** Outputs that one function calculates together. */
+/** A group of outputs that a single kernel function computes in one pass. */
 interface Group {
   run: KernelFunction
   tables: number
@@ -47,10 +56,10 @@ interface Group {
 }
 
 /**
- * Returns undefined if this machine can't run the code. The kernel takes at most 16 inputs and 4
- * outputs.
+ * Compiles a WebAssembly kernel, or returns undefined if this machine can't run it. The kernel
+ * supports at most 16 inputs and 4 outputs.
  *
- * @param code in base64
+ * @param code the WebAssembly module, in base64
  */
 export function wasmKernel(code: string): Kernel | undefined {
   const functions = withRelaxedSimd(() => compile(Buffer.from(code, 'base64')))
@@ -89,7 +98,10 @@ function compile(bytes: Uint8Array): KernelExports | undefined {
   return new api.Instance(new api.Module(bytes)).exports as KernelExports
 }
 
-/** Node.js 20 needs a flag. It is set only for a moment, because the cache of compiled code depends on all flags. */
+/**
+ * Runs `work` with relaxed SIMD enabled, which requires a V8 flag in Node.js 20. The flag is set
+ * only temporarily, because the compiled code cache depends on all V8 flags.
+ */
 function withRelaxedSimd<T>(work: () => T): T {
   if (!process.versions.node.startsWith('20.')) return work()
   setFlagsFromString('--experimental-wasm-relaxed-simd')
@@ -100,7 +112,10 @@ function withRelaxedSimd<T>(work: () => T): T {
   }
 }
 
-/** An output whose coefficients are all 1 needs no tables. It joins a group of others if there is one. */
+/**
+ * Assigns the outputs to kernel functions. An output whose coefficients are all 1 is a plain XOR
+ * and needs no tables, so it is computed together with another group where possible.
+ */
 function groupsOf(
   functions: KernelExports,
   rows: readonly Uint8Array[],
@@ -124,7 +139,10 @@ function groupsOf(
   return groups
 }
 
-/** Writes the products with 0 to 15, then those with 0x00, 0x10 to 0xf0, for each input and output. */
+/**
+ * Writes the nibble lookup tables for each pair of input and output: the coefficient's products
+ * with 0x00 to 0x0f, followed by its products with 0x00, 0x10, …, 0xf0.
+ */
 function writeTables(memory: Uint8Array, { tables, rows }: Group): void {
   let at = tables
   for (let input = 0; input < (rows[0]?.length ?? 0); input++) {

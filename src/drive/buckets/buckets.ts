@@ -1,6 +1,20 @@
 /**
- * The buckets of S3 and their objects. A bucket that S3 has created has keys of its own, in which slashes mean nothing.
- * Each folder at the top of the namespace is a bucket too.
+ * Maps S3 buckets and objects onto the namespace. The S3 protocol itself is implemented in
+ * `gateway`.
+ *
+ * There are two kinds of bucket. A bucket created through S3 has a flat key space, in which slashes
+ * have no special meaning and each key is a single entry. Each top-level folder of the drive also
+ * acts as a bucket, so that S3 clients can reach the same files as every other protocol. Its keys
+ * must be valid file paths, and its folders are created and removed implicitly along with their
+ * keys. If both kinds exist under one name, the flat bucket takes precedence.
+ *
+ * An object is an ordinary file whose entry also carries its S3 details (see `codec.ts`), so it
+ * gets the same redundancy, quotas and version history as any other file. Copying an object shares
+ * its chunks and transfers no data. A conditional write passes the expected version on to the state
+ * machine, which checks it when the command is applied.
+ *
+ * Multipart uploads, versioning, Object Lock and anonymous access each have their own file, and are
+ * exposed as fields of {@link Buckets}.
  */
 
 import { DpsError, toDpsError } from '../../base/index.js'
@@ -54,22 +68,26 @@ export interface BucketsComponents extends ObjectVersionsComponents {
   namespace: Pick<Namespace, 'putFile' | 'putObject' | 'mkdir' | 'join'>
 }
 
-/** The current version of an object, with its bytes. */
+/** The current version of an object, with an open handle for reading its data. */
 export interface OpenObject {
   object: StoredObject
   content: ContentHandle
-  /** Whether its bucket keeps versions, or has ever done so. */
+  /** Whether versioning is, or has ever been, enabled on the object's bucket. */
   isVersioned: boolean
 }
 
-/** Which version the object must have for a change to be made; 0: there must be none. */
+/**
+ * Options for a conditional write. The write succeeds only if the object is at `version`; 0 means
+ * that the object must not exist.
+ */
 export interface ExpectedObject extends CallOptions {
   version?: number
 }
 
 /**
- * Buckets and objects, as S3 sees them. `bucket` and `name` are bare names like `photos`, and a `key` is the rest of
- * the object's address, like `2026/a.jpg`. Failures without a quorum are those of `Namespace`.
+ * Implements the S3 operations on buckets and objects. `bucket` and `name` are bare bucket names
+ * such as `photos`, and `key` is the rest of the object's address, such as `2026/a.jpg`. Without a
+ * quorum, methods fail with the same errors as those of `Namespace`.
  */
 export class Buckets {
   readonly multipart: MultipartUploads
@@ -87,9 +105,9 @@ export class Buckets {
   }
 
   /**
-   * All buckets, sorted by name. Folders whose names S3 doesn't allow are left out.
+   * Lists all buckets, sorted by name. Folders whose names are not valid bucket names are omitted.
    *
-   * @param options.having only those for which this setting may be set
+   * @param options.having lists only the buckets that have a value for this setting
    */
   async list({
     having,
@@ -109,12 +127,16 @@ export class Buckets {
     return [...found.values()].sort((a, b) => (a.name < b.name ? -1 : 1))
   }
 
-  /** Undefined if there is no such bucket. */
+  /** Returns the bucket with the given name, or undefined if it does not exist. */
   async find(name: string, options: BucketReadOptions = {}): Promise<Bucket | undefined> {
     return bucketNamed(await this.#components.metadata.read(options), name)
   }
 
-  /** @throws NOT_FOUND if there is no such bucket */
+  /**
+   * Returns the settings of a bucket.
+   *
+   * @throws NOT_FOUND if the bucket does not exist
+   */
   async settings(name: string, options: CallOptions = {}): Promise<BucketSettings> {
     const found = bucketIn(await this.#components.metadata.read(options), name)
     if (found === undefined) throw new DpsError('NOT_FOUND', `there is no bucket ${name}`)
@@ -122,15 +144,20 @@ export class Buckets {
   }
 
   /**
-   * Changes some settings of a bucket. Undefined removes one.
+   * Updates the given settings of a bucket. A value of undefined removes that setting.
    *
-   * @throws NOT_FOUND if there is no such bucket, RESOURCE_EXHAUSTED if the settings are too long
+   * @throws NOT_FOUND if the bucket does not exist, RESOURCE_EXHAUSTED if the settings exceed the
+   *   size limit
    */
   set(name: string, changes: BucketSettings, options: CallOptions = {}): Promise<void> {
     return changeSettings(this.#components.metadata, name, changes, options)
   }
 
-  /** @throws ALREADY_EXISTS if a bucket or a top-level folder has this name */
+  /**
+   * Creates an empty bucket with a flat key space.
+   *
+   * @throws ALREADY_EXISTS if a bucket or a top-level folder already has this name
+   */
   async create(name: string, options: CallOptions = {}): Promise<void> {
     if ((await this.find(name, options)) !== undefined) {
       throw new DpsError('ALREADY_EXISTS', `the bucket ${name} exists`)
@@ -139,9 +166,11 @@ export class Buckets {
   }
 
   /**
-   * Removes an empty bucket, and aborts its unfinished uploads. Empty folders don't count.
+   * Deletes an empty bucket and aborts its unfinished uploads. A bucket that contains only empty
+   * folders counts as empty.
    *
-   * @throws FAILED_PRECONDITION if the bucket has objects or versions, NOT_FOUND if there is no such bucket
+   * @throws FAILED_PRECONDITION if the bucket has objects or versions, NOT_FOUND if the bucket does
+   *   not exist
    */
   async remove(name: string, options: CallOptions = {}): Promise<void> {
     const { metadata, peerId: by } = this.#components
@@ -149,7 +178,7 @@ export class Buckets {
     const all = { prefix: '', delimiter: '', after: '', limit: 1 }
     const { items } = await this.keys(name, all, options)
     const any = { prefix: '', delimiter: '', after: { key: '', id: '' }, limit: 1 }
-    // Versions that the caller can't see count too.
+    // Versions that are hidden from the caller also make the bucket non-empty.
     const asNode = { ...options, caller: undefined }
     const versions = items.length > 0 ? items : (await this.versions.list(name, any, asNode)).items
     if (versions.length > 0) throw new DpsError('FAILED_PRECONDITION', `${name} is not empty`)
@@ -157,15 +186,20 @@ export class Buckets {
     const recursive = found?.hasKeys === false
     const hasLock = found?.info.attributes.user?.has(S3_LOCK_ATTRIBUTE)
     const empty = hasLock ? { emptySinceNs: found!.info.ctimeNs } : {}
-    // An object may have arrived since the listing, and a recursive removal would take it along.
+    // An object may have been created since the listing, and a recursive removal would delete it
+    // too.
     const expected = recursive ? found!.info.version : undefined
     await metadata.execute({ type: 'remove', place, recursive, expected, by, ...empty }, options)
-    // Otherwise a new bucket with this name would have them.
+    // Abort the uploads, because a new bucket with the same name would otherwise inherit them.
     const uploads = await this.multipart.list(name, options)
     for (const upload of uploads) await this.multipart.abort(upload, options)
   }
 
-  /** One page of keys, in the byte order of their UTF-8. @throws NOT_FOUND if there is no such bucket */
+  /**
+   * Returns one page of a bucket's keys, sorted in UTF-8 byte order.
+   *
+   * @throws NOT_FOUND if the bucket does not exist
+   */
   async keys(bucket: string, list: ListKeysOptions, options: CallOptions = {}): Promise<KeyPage> {
     const view = await this.#components.metadata.read(options)
     const found = bucketIn(view, bucket)
@@ -179,7 +213,9 @@ export class Buckets {
     return pageOf(objectKeys(view, directoryId, { ...options, from, skip }), list, skip)
   }
 
-  /** The current version of an object. Undefined if the bucket or the key doesn't exist. */
+  /**
+   * Returns the current version of an object, or undefined if the bucket or the key does not exist.
+   */
   async object(
     bucket: string,
     key: string,
@@ -193,9 +229,11 @@ export class Buckets {
   }
 
   /**
-   * Opens the current version of an object. The caller must close its content.
+   * Opens the current version of an object for reading. The caller must close the returned
+   * `content` handle.
    *
-   * @throws NOT_FOUND if the bucket or the key doesn't exist, FAILED_PRECONDITION if the key names no file
+   * @throws NOT_FOUND if the bucket or the key does not exist, FAILED_PRECONDITION if the key does
+   *   not refer to a file
    */
   async open(bucket: string, key: string, options: ContentOpenOptions = {}): Promise<OpenObject> {
     const view = await this.#components.metadata.read(options)
@@ -208,12 +246,14 @@ export class Buckets {
   }
 
   /**
-   * Stores an object. Missing folders are created, as implicit ones. Without a lock in its details, it gets the default
-   * retention of the bucket. The replica of this node may be behind.
+   * Stores an object, creating missing parent folders as implicit folders. If the details specify
+   * no lock, the object gets the bucket's default retention. This method is safe to call while the
+   * local replica is stale.
    *
-   * @returns the number of its version, unless it is a folder
-   * @throws ABORTED or ALREADY_EXISTS if the object has another version; NOT_FOUND if there is no such bucket;
-   * INVALID_ARGUMENT if the bucket is a folder and the key can't be a path; the errors of `Namespace.putFile`
+   * @returns the new version number, or undefined if the key refers to a folder
+   * @throws ABORTED or ALREADY_EXISTS if the object is not at the expected version; NOT_FOUND if
+   *   the bucket does not exist; INVALID_ARGUMENT if the bucket is a folder and the key is not a
+   *   valid path; any error of `Namespace.putFile`
    */
   async put(
     bucket: string,
@@ -244,12 +284,16 @@ export class Buckets {
   }
 
   async #placeOfNew(bucket: string, key: string, options: CallOptions) {
-    // The caller has just looked for the bucket, so this node knows it.
+    // A stale read is enough, because the caller has just looked up the bucket on this node.
     const view = await this.#components.metadata.read({ ...options, stale: true })
     return placeOfNew(view, bucket, key)
   }
 
-  /** Creates an object from the parts of an upload. @throws like {@link put} */
+  /**
+   * Completes a multipart upload by creating the object from the given parts.
+   *
+   * @throws the same errors as {@link put}
+   */
   async complete(
     upload: MultipartUpload,
     parts: readonly UploadedPart[],
@@ -260,11 +304,12 @@ export class Buckets {
   }
 
   /**
-   * Copies an object. No bytes are copied.
+   * Copies an object. The copy shares the source's chunks, so no data is transferred.
    *
-   * @param options.details those of the copy. By default, those of the source
-   * @returns the number of the new version
-   * @throws ABORTED if the source no longer has `from.version`; otherwise like {@link put}
+   * @param options.details the details of the copy; defaults to the details of the source
+   * @returns the new version number
+   * @throws ABORTED if the source is no longer at `from.version`; otherwise the same errors as
+   *   {@link put}
    */
   async copy(
     from: { bucket: string; key: string; version: number },
@@ -286,7 +331,12 @@ export class Buckets {
     return copied.version
   }
 
-  /** Copies an earlier version of an object without its bytes. @returns the number of the new version */
+  /**
+   * Copies an earlier version of an object to the given key. The copy shares the source's chunks,
+   * so no data is transferred.
+   *
+   * @returns the new version number
+   */
   async copyVersion(
     source: Pick<StoredObject, 'fileId' | 'sizeBytes'>,
     to: { bucket: string; key: string },
@@ -299,11 +349,11 @@ export class Buckets {
   }
 
   /**
-   * Uses a whole object as a part of an upload.
+   * Adds an existing object, in its entirety, as a part of a multipart upload.
    *
-   * @param from must have the MD5 of its bytes as entity tag. Only PutObject creates such objects, so it has the
-   * default chunking, as `concatenate` requires
-   * @throws ABORTED if the object has changed, RESOURCE_EXHAUSTED if a quota has no room for the part
+   * @param from the source object. Its entity tag must be the MD5 of its data. Only PutObject
+   *   creates such objects, which guarantees the default chunking that `concatenate` requires
+   * @throws ABORTED if the source has changed, RESOURCE_EXHAUSTED if the part would exceed a quota
    */
   async copyPart(
     from: { bucket: string } & StoredObject,
@@ -320,10 +370,12 @@ export class Buckets {
   }
 
   /**
-   * Removes an object. A missing key is no error. An implicit folder is removed with its last key.
+   * Deletes an object. Deleting a key that does not exist is not an error. An implicit folder is
+   * removed together with its last key.
    *
-   * @returns the number of the removal, if something was there
-   * @throws ABORTED if the object has another version, NOT_FOUND if there is no such bucket
+   * @returns the change number of the deletion, or undefined if nothing was deleted
+   * @throws ABORTED if the object is not at the expected version, NOT_FOUND if the bucket does not
+   *   exist
    */
   async delete(
     bucket: string,
@@ -335,7 +387,8 @@ export class Buckets {
     const hasKeys = bucketIn(view, bucket)?.hasKeys
     const place = { directoryId: ROOT_DIRECTORY, names: namesIn(view, bucket, key) }
     const isFolder = !hasKeys && lookUp(view, place.names)?.kind === 'directory'
-    // In a folder, `a/` is never the file `a`, and `a` never the folder.
+    // In a folder bucket, the key `a/` never refers to the file `a`, and the key `a` never refers
+    // to the folder.
     if (!hasKeys && isFolder !== key.endsWith('/')) return undefined
     const remove = { type: 'remove' as const, place, recursive: false, by, parents: !hasKeys }
     try {
@@ -343,14 +396,19 @@ export class Buckets {
       return (await metadata.execute({ ...remove, ...condition }, options)).change
     } catch (error) {
       const { code } = toDpsError(error)
-      // A folder with files stays.
+      // A folder that still contains files is left in place.
       if (code !== 'NOT_FOUND' && !(isFolder && code === 'FAILED_PRECONDITION')) throw error
       return undefined
     }
   }
 }
 
-/** @throws NOT_FOUND if there is no such bucket, INVALID_ARGUMENT if it is a folder and the key can't be a path */
+/**
+ * Resolves the location in the namespace at which a new object will be stored.
+ *
+ * @throws NOT_FOUND if the bucket does not exist, INVALID_ARGUMENT if the bucket is a folder and
+ *   the key is not a valid path
+ */
 function placeOfNew(view: View, bucket: string, key: string) {
   const found = existingBucket(view, bucket)
   if (!found.hasKeys) checkFileKey(key)
@@ -363,9 +421,13 @@ async function checkEmpty(source: AsyncIterable<Uint8Array>): Promise<void> {
   }
 }
 
-/** The path by which the rights of an access key are checked: `/bucket/key`, or `/bucket` without a key. */
+/**
+ * Returns the path against which an access key's permissions are checked: `/bucket/key`, or
+ * `/bucket` if no key is given.
+ */
 export function pathOfObject(bucket: string, key = ''): string {
-  // An empty name would be left out: `/a` would have the rights of `a`.
+  // Replace empty path components, because they would be dropped and the key `/a` would get the
+  // permissions of `a`.
   const names = key.replace(/(?<=^|\/)(?=\/)/g, '\0')
   return key === '' ? `/${bucket}` : `/${bucket}/${names}`
 }

@@ -1,49 +1,67 @@
-/** Encodes the details that S3 keeps about a file. They are stored in the file's entry. See `protos/dps/metadata/v1/buckets.proto`. */
+/**
+ * Encodes and decodes the S3 metadata of an object, which is stored in the file's namespace entry.
+ * See `protos/dps/metadata/v1/buckets.proto`.
+ */
 import { decodeMessage } from '../../base/index.js'
 import {
   ObjectDetails as ObjectDetailsWire,
   ObjectSummary as ObjectSummaryWire,
 } from '../../wire/metadata/buckets.js'
 
-/** What S3 knows about an object besides its bytes. Stored in the entry of its file. */
+/** The S3 metadata of an object. It is stored in the namespace entry of the object's file. */
 export interface ObjectDetails {
   /**
-   * The entity tag, without quotes. For example the MD5 in hex, or `<hex>-<number of parts>` for a multipart upload.
+   * The entity tag, without quotes: for example, the MD5 in hex, or `<hex>-<number of parts>` for a
+   * multipart upload.
    */
   etag: string
-  /** The headers with which the object is sent, for example `content-type`. */
+  /** HTTP headers that are returned with the object, such as `content-type`. */
   headers: ReadonlyMap<string, string>
-  /** The metadata of the user, without `x-amz-meta-`. */
+  /** User-defined metadata. The names are stored without the `x-amz-meta-` prefix. */
   metadata: ReadonlyMap<string, string>
   tags: ReadonlyMap<string, string>
   /**
-   * `algorithm` is in lower case, like `crc32c`, and the values are in base64. `isComposite`: `value` is a checksum of
-   * the checksums of the parts. `parts` has the checksum of each part, unless there are too many.
+   * The object's checksum. `algorithm` is lower case, such as `crc32c`, and all values are
+   * base64-encoded. If `isComposite` is true, `value` is a checksum of the part checksums. `parts`
+   * holds the checksum of each part, and is omitted if there are too many parts.
    */
   checksum?:
     | { algorithm: string; value: string; isComposite: boolean; parts?: readonly string[] }
     | undefined
-  /** Only a label. Undefined: `STANDARD`. */
+  /**
+   * The S3 storage class. It is only a label and does not affect how the object is stored.
+   * Undefined means `STANDARD`.
+   */
   storageClass?: string | undefined
-  /** Set for the ACL `public-read`. `PublicRights` says whether it still counts. */
+  /**
+   * Set if the object was given the `public-read` ACL. `PublicRights` determines whether the mark
+   * is still valid.
+   */
   publicMark?: string | undefined
   /**
-   * S3 Object Lock. `mode` is `GOVERNANCE` or `COMPLIANCE`. The retention lasts until `untilMs` (since the epoch), or
-   * for `days` after the object was stored. `hasHold` is the legal hold.
+   * The S3 Object Lock state. `mode` is `GOVERNANCE` or `COMPLIANCE`. The retention lasts until
+   * `untilMs` (milliseconds since the epoch), or for `days` days after the object was stored.
+   * `hasHold` is true if a legal hold is in place.
    */
   lock?: { mode?: string; untilMs?: number; days?: number; hasHold?: boolean } | undefined
-  /** Only after a multipart upload: the sizes of the parts in bytes, run-length encoded as `[size, count, …]`. */
+  /**
+   * The part sizes in bytes, run-length encoded as `[size, count, …]`. Set only for objects created
+   * by a multipart upload.
+   */
   partSizes?: readonly number[]
-  /** Set for an unfinished upload: the object that it will be. */
+  /**
+   * The bucket and key of the object that an unfinished upload will create. Set only for unfinished
+   * uploads.
+   */
   upload?: { bucket: string; key: string }
-  /** The finished upload that made the object. */
+  /** ID of the multipart upload that created the object. */
   uploadId?: string
 }
 
-/** What lists show of an object. */
+/** The subset of an object's details that appears in listings. */
 export type ObjectSummary = Pick<ObjectDetails, 'etag' | 'checksum' | 'storageClass'>
 
-/** Much faster than {@link decodeDetails}. */
+/** Decodes only the fields that listings need, which is much faster than {@link decodeDetails}. */
 export function decodeSummary(bytes: Uint8Array): ObjectSummary {
   const wire = decodeMessage('details of an object', () => ObjectSummaryWire.decode(bytes))
   const { etag, checksumAlgorithm: algorithm, checksum: value, isComposite, storageClass } = wire
@@ -53,6 +71,7 @@ export function decodeSummary(bytes: Uint8Array): ObjectSummary {
   return summary
 }
 
+/** Serializes an object's details to the protobuf message that is stored in its namespace entry. */
 export function encodeDetails(details: ObjectDetails): Uint8Array {
   const { etag, headers, metadata, tags, checksum, partSizes = [], upload, uploadId = '' } = details
   const { mode: lockMode = '', untilMs = 0, days = 0, hasHold } = details.lock ?? {}
@@ -78,6 +97,7 @@ export function encodeDetails(details: ObjectDetails): Uint8Array {
   })
 }
 
+/** Parses object details that were serialized by {@link encodeDetails}. */
 export function decodeDetails(bytes: Uint8Array): ObjectDetails {
   const wire = decodeMessage('details of an object', () => ObjectDetailsWire.decode(bytes))
   const { etag, headers, metadata, tags, checksumAlgorithm, partSizes, isComposite } = wire

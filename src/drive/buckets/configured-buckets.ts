@@ -1,4 +1,7 @@
-/** Creates the buckets that the settings name, so that a new container needs no command. */
+/**
+ * Creates the buckets listed in the settings, so that a new container works without running any
+ * setup command.
+ */
 
 import { DpsError, PacedWorker, type Part, withDeadline } from '../../base/index.js'
 import type { StateReader } from '../../metadata/index.js'
@@ -9,20 +12,24 @@ import { BUCKET_NAME, bucketIn } from './entries.js'
 export interface ConfiguredBucketsComponents extends WorkerComponents {
   metadata: StateReader
   buckets: Pick<Buckets, 'create'>
-  /** True while the node has not joined the cluster that its settings name. */
+  /** Returns true until the node has joined the cluster specified in its settings. */
   isJoining(): boolean
 }
 
-/** Longest time for which the start waits. The cluster may have a quorum only after this node has started. */
+/**
+ * Maximum time that startup waits for the buckets to be created. The wait is limited because the
+ * cluster may not reach a quorum until this node has started.
+ */
 const START_MS = 10_000
 const RETRY_MS_MIN = 1_000
 const RETRY_MS_MAX = 60_000
 
 /**
- * Returns the part that creates the buckets of the setting `s3.buckets`. Start it before the API, so that the first
- * client finds them. If it can't create them, it tries again in the background.
+ * Returns the service that creates the buckets listed in the `s3.buckets` setting. Start it before
+ * the API, so that the buckets exist when the first client connects. If the first attempt fails, it
+ * retries in the background.
  *
- * @throws INVALID_ARGUMENT if S3 doesn't allow a name
+ * @throws INVALID_ARGUMENT if a name is not a valid S3 bucket name
  */
 export function bucketCreator(
   components: ConfiguredBucketsComponents,
@@ -49,10 +56,10 @@ export function bucketCreator(
 
   async function step(signal: AbortSignal): Promise<number | undefined> {
     const { metadata, buckets, isJoining } = components
-    // Until then the node has a cluster of its own.
+    // Until it has joined, the node is still in its own single-node cluster.
     if (isJoining()) return RETRY_MS_MIN
     for (const name of names) {
-      // A restart needs no quorum if the buckets exist.
+      // Use a stale read, so that a restart does not need a quorum if the buckets already exist.
       if (bucketIn(await metadata.read({ signal, stale: true }), name) !== undefined) continue
       await buckets.create(name, { signal }).catch((error) => {
         if (!(error instanceof DpsError) || error.code !== 'ALREADY_EXISTS') throw error

@@ -1,6 +1,7 @@
 /**
- * Lists the files below a folder as keys, like `a/b.txt`, in the byte order of the keys. This differs from the order of
- * a walk: the file `a.b` comes before everything in the folder `a`, because `.` is smaller than `/`.
+ * Lists the files under a folder as S3 keys, such as `a/b.txt`, in the byte order of the keys. This
+ * order differs from that of a directory walk: the file `a.b` comes before everything in the folder
+ * `a`, because `.` sorts before `/`.
  */
 import type { AbortOptions } from '../../base/index.js'
 import {
@@ -11,19 +12,23 @@ import {
   type View,
 } from '../../metadata/index.js'
 
-/** A file, or a folder. The key of a folder ends with a slash. */
+/** A file or folder together with its key. The key of a folder ends with a slash. */
 export interface KeyEntry {
   key: string
   info: EntryInfo
 }
 
 export interface KeysOptions extends AbortOptions {
-  /** The smallest key. */
+  /** The key at which the listing starts (inclusive). */
   from: string
-  /** Whether the entries of this folder are wanted. */
+  /** Returns whether the listing should descend into the folder with this key. */
   descend(key: string): boolean
 }
 
+/**
+ * Yields the files and folders under a directory in key order, starting at `options.from`. The
+ * folders that contain the start key are yielded too. Symbolic links are skipped.
+ */
 export async function* folderKeys(
   view: View,
   directoryId: DirectoryId,
@@ -49,21 +54,27 @@ async function* below(
   }
 }
 
-/** The entries of one folder, in the order of their keys. Begins with the one that is or contains `from`. */
+/**
+ * Yields the entries of one folder in key order, starting with the entry that equals or contains
+ * `from`.
+ */
 async function* children(
   view: View,
   folder: DirectoryId,
   from: string,
   { signal }: AbortOptions,
 ): AsyncGenerator<KeyEntry> {
-  /** Folders whose names were read, but whose keys come later. Sorted. */
+  /**
+   * Sorted list of folders that have been read but cannot be yielded yet, because their keys sort
+   * later than their names.
+   */
   const later: KeyEntry[] = []
   const postpone = (entry: KeyEntry) => {
     const at = later.findIndex(({ key }) => compareKeys(key, entry.key) > 0)
     later.splice(at === -1 ? later.length : at, 0, entry)
   }
   const [first = ''] = from.split('/', 1)
-  // Folders with shorter names may come after `from`: `a/` is after `a.b`.
+  // A folder with a shorter name may still sort after `from`: for example, `a/` sorts after `a.b`.
   for (let end = 1; end <= first.length; end++) {
     if (end < first.length && first[end]! >= '/') continue
     const info = entryIn(view, folder, first.slice(0, end))

@@ -1,4 +1,7 @@
-/** Runs on the leader: removes objects, earlier versions and unfinished uploads when the rules of their bucket say so. */
+/**
+ * Applies bucket lifecycle rules, which expire objects, earlier versions and unfinished uploads.
+ * Runs only on the leader.
+ */
 
 import {
   type AbortOptions,
@@ -15,23 +18,35 @@ import type { LifecycleRule } from './settings.js'
 
 export interface LifecycleComponents extends LeaderWorkerComponents {
   buckets: Buckets
-  /** Keeps the progress in large buckets over restarts. */
+  /** Persists the scan progress of large buckets across restarts. */
   table?: Pick<Table, 'get' | 'put'>
 }
 
 const INTERVAL_MS = 3_600_000
-/** A node that has just started has more urgent work. */
+/**
+ * Delay before the first run, because a node that has just started has more urgent work. Also used
+ * as the retry delay.
+ */
 const FIRST_MS = 60_000
 const PAGE = 256
-/** Pause between two pages of a listing. A million objects take a quarter of an hour. */
+/**
+ * Pause between two pages of a listing. At this rate, scanning a million objects takes about 15
+ * minutes.
+ */
 const PAUSE_MS = 200
-/** The time until a bucket's next pass, for each page that a pass has listed. It reaches a day at 370,000 objects. */
+/**
+ * Delay before a bucket's next pass, per page listed in the previous pass. The total reaches its
+ * limit of one day at 370,000 objects.
+ */
 const REST_MS_PER_PAGE = 60_000
-/** After so many pages of one bucket, the others have their turn. Only the progress in such buckets is saved. */
+/**
+ * Number of pages to process in one bucket before yielding to the other buckets. Progress is
+ * persisted only for buckets with at least this many pages.
+ */
 const PAGES_AT_ONCE = 60
 const KEY = 's3-lifecycle'
 
-/** The last item of a listing that was handled. */
+/** Position in a listing, identified by the last item that was processed. */
 interface Cursor {
   key: string
   id: string
@@ -39,16 +54,19 @@ interface Cursor {
 
 const START: Cursor = { key: '', id: '' }
 
-/** One pass through a bucket, which runs each task for each rule. */
+/** State of one pass over a bucket. A pass runs every task for every rule. */
 interface Pass {
-  /** The rules as JSON. Other rules begin another pass at once. */
+  /** The enabled rules, serialized as JSON. If the rules change, a new pass starts immediately. */
   rules: string
-  /** The date at which it begins or continues. */
+  /** Time at which the pass is due to start or resume, in milliseconds since the epoch. */
   dueMs: number
-  /** The number of tasks that have ended. */
+  /** Number of tasks that have been completed. */
   task: number
   after: Cursor
-  /** The full pages that it has listed. Before it begins, those of the pass before. */
+  /**
+   * Number of full pages listed so far. Until the pass starts, this holds the count of the previous
+   * pass.
+   */
   pages: number
 }
 
@@ -60,17 +78,21 @@ interface Work {
   after: Cursor
 }
 
-/** Each handles one page, and returns where to continue, or undefined at the end. */
+/**
+ * The tasks to run for each rule. Each call processes one page and returns the cursor to resume
+ * from, or undefined when the task is done.
+ */
 const TASKS = [expireObjects, expireVersions, expireMarkers, expireUploads]
 
 /**
- * Returns the worker that applies the lifecycle rules of each bucket once an hour, or of a large one up to once a day.
- * The buckets take turns, and a restart continues in the large ones. It acts only on the leader.
+ * Returns the worker that applies each bucket's lifecycle rules. It scans a bucket once an hour, or
+ * as rarely as once a day if the bucket is large. Buckets are processed round-robin, and the scan
+ * of a large bucket resumes after a restart. The worker is active only on the leader.
  */
 export function bucketLifecycle(components: LifecycleComponents): PacedWorker {
   const { buckets, clock, timers, table } = components
   let passes = new Map<string, Pass>()
-  /** What the table has. Undefined until it was read. */
+  /** The progress as last stored in the table, or undefined if the table has not been read yet. */
   let saved: string | undefined
   return leaderWorker(components, (signal) => step({ signal }), {
     name: 's3-lifecycle',
@@ -80,7 +102,12 @@ export function bucketLifecycle(components: LifecycleComponents): PacedWorker {
     retryMinMs: FIRST_MS,
   })
 
-  /** @throws the last error of a bucket. It doesn't hold up the other buckets */
+  /**
+   * Advances the pass of every bucket that is due, and returns the delay until the next run in
+   * milliseconds.
+   *
+   * @throws the most recent error from any bucket. A failing bucket does not block the others
+   */
   async function step(options: { signal: AbortSignal }): Promise<number> {
     if (saved === undefined) {
       saved = Buffer.from((await table?.get(KEY)) ?? '[]').toString()
@@ -108,9 +135,9 @@ export function bucketLifecycle(components: LifecycleComponents): PacedWorker {
 
   async function advance(bucket: string, nowMs: number, options: AbortOptions): Promise<void> {
     const before = passes.get(bucket)
-    // More than a day is left only if the clock was ahead.
+    // The due time can be more than a day away only if the clock was ahead when it was set.
     const isDue = !before || before.dueMs <= nowMs || before.dueMs > nowMs + DAY_MS
-    // For the case that it fails.
+    // Schedule a retry now, in case this attempt fails.
     if (before && isDue) before.dueMs = nowMs + FIRST_MS
     const { lifecycle = [] } = await buckets.settings(bucket, options)
     const enabled = lifecycle.filter(({ isEnabled }) => isEnabled)
@@ -139,17 +166,23 @@ export function bucketLifecycle(components: LifecycleComponents): PacedWorker {
     pass.dueMs = nowMs + Math.min(DAY_MS, Math.max(INTERVAL_MS, pass.pages * REST_MS_PER_PAGE))
   }
 
-  /** With only small buckets it writes nothing, so the disks can sleep. */
+  /**
+   * Persists the progress of large buckets. Writes nothing if all buckets are small, so that the
+   * disks can spin down.
+   */
   async function save(): Promise<void> {
     const text = JSON.stringify([...passes].filter(([, { pages }]) => pages >= PAGES_AT_ONCE))
     if (text === saved) return
     saved = text
-    // A full disk must not keep objects from expiring.
+    // Ignore write errors, because a full disk must not prevent objects from expiring.
     await table?.put(KEY, Buffer.from(text)).catch(() => {})
   }
 }
 
-/** After damage, the passes only begin again. */
+/**
+ * Parses the saved progress. Corrupt records are discarded, which only causes their passes to
+ * restart.
+ */
 function passesOf(text: string): Map<string, Pass> {
   const isWhole = ([, { dueMs, task, pages, after }]: [string, Pass]) =>
     Number.isFinite(dueMs) &&
@@ -173,7 +206,7 @@ async function expireObjects(
   const { items, isTruncated } = await buckets.keys(bucket, list, options)
   for (const { key, info } of items) {
     if (info === undefined || objectOf(key, info).modifiedMs > oldestMs) continue
-    // An object that was replaced meanwhile stays.
+    // The version check keeps an object that was replaced after the listing.
     await buckets.delete(bucket, key, { version: info.version, ...options }).catch(ifChanged)
   }
   const last = items.at(-1)
@@ -200,13 +233,17 @@ async function expireVersions(work: Work, options: AbortOptions): Promise<Cursor
   const versions = listed.flatMap(({ past, endedMs }) =>
     past !== undefined && endedMs! <= oldestMs ? past : [],
   )
-  // Locked versions stay. Any key can set these rules, so they must not shorten the history.
+  // Locked versions are kept. Any access key can set lifecycle rules, so the rules must not be able
+  // to shorten the version history.
   const drop = { type: 'dropVersions' as const, versions, expiredOnly: false, keepsHistory: true }
   if (versions.length > 0) await work.components.metadata.execute(drop, options)
   return next
 }
 
-/** Removes the delete markers of keys that have no versions. As at AWS, a rule with `days` does that too. */
+/**
+ * Removes the delete markers of keys that have no remaining versions. As on AWS, a rule with `days`
+ * also triggers this.
+ */
 async function expireMarkers(work: Work, options: AbortOptions): Promise<Cursor | undefined> {
   const { bucket, rule } = work
   const { versions } = work.components.buckets

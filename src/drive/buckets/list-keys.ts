@@ -1,26 +1,32 @@
-/** Lists keys as S3 does: keys with the same beginning can be combined into one prefix. */
+/**
+ * Builds pages of S3 key listings, in which keys that share a prefix can be rolled up into a single
+ * common prefix.
+ */
 import type { AbortOptions } from '../../base/index.js'
 import type { DirectoryId, EntryInfo, View } from '../../metadata/index.js'
 import { compareKeys, folderKeys, type KeyEntry } from './folder-keys.js'
 
 export interface ListKeysOptions {
-  /** Only keys that begin with this. */
+  /** Limits the listing to keys that start with this prefix. */
   prefix: string
-  /** All keys that are equal up to the next delimiter after the prefix are one item. Empty: none are combined. */
+  /**
+   * Keys that are identical up to the first delimiter after the prefix are rolled up into one item.
+   * An empty string disables grouping.
+   */
   delimiter: string
-  /** Only items after this one. */
+  /** Limits the listing to items that sort after this key. */
   after: string
   limit: number
 }
 
 export interface KeyPage {
-  /** Keys with their entries, and prefixes without. */
+  /** The listed keys and common prefixes. Only keys have an `info`. */
   items: { key: string; info?: EntryInfo }[]
   /** True if more items follow the last one. */
   isTruncated: boolean
 }
 
-/** Lists the keys of a bucket that is a folder. */
+/** Returns one page of keys from a bucket that is backed by a folder of the drive. */
 export function pageOfFolder(
   view: View,
   directoryId: DirectoryId,
@@ -34,8 +40,12 @@ export function pageOfFolder(
 }
 
 /**
- * @param keys in their order. Those before the prefix are left out
- * @param skip tells the source of the keys which ones it may leave out
+ * Builds one page of a listing from a stream of keys, applying the prefix, delimiter, start
+ * position and limit.
+ *
+ * @param keys the keys in sorted order. Keys that sort before the prefix are ignored
+ * @param skip updated with the current common prefix, so that the producer of `keys` can skip the
+ *   remaining keys under it
  */
 export async function pageOf(
   keys: AsyncIterable<KeyEntry>,

@@ -1,4 +1,7 @@
-/** Object Lock: buckets whose objects can be protected from deletion. The state machine enforces the locks. */
+/**
+ * S3 Object Lock, which protects the objects in a bucket from deletion. The locks are enforced by
+ * the state machine.
+ */
 import { DpsError } from '../../base/index.js'
 import {
   type EntryInfo,
@@ -11,15 +14,22 @@ import { encodeDetails, type ObjectDetails } from './codec.js'
 import { type BucketReadOptions, bucketIn, namesIn } from './entries.js'
 import type { ObjectVersion } from './version-list.js'
 
-/** The lock that new objects get, unless the client chooses one. */
+/** The default lock that a bucket applies to new objects unless the client specifies one. */
 export interface BucketLock {
-  /** `GOVERNANCE` or `COMPLIANCE`. Undefined: new objects get no lock by default. */
+  /**
+   * The retention mode, `GOVERNANCE` or `COMPLIANCE`. If undefined, new objects are not locked by
+   * default.
+   */
   mode?: string
   days?: number
-  /** Only shown: set if the client gave the time in years. */
+  /** The retention period in years, if the client specified it that way. Used only for display. */
   years?: number
 }
 
+/**
+ * Reads and updates the Object Lock configuration of buckets and the locks of individual object
+ * versions.
+ */
 export class ObjectLocks {
   readonly #metadata: StateClient
 
@@ -27,22 +37,29 @@ export class ObjectLocks {
     this.#metadata = metadata
   }
 
-  /** Undefined if objects of this bucket can't be locked. */
+  /**
+   * Returns a bucket's Object Lock configuration, or undefined if Object Lock is not enabled for
+   * the bucket.
+   */
   async ofBucket(bucket: string, options: BucketReadOptions = {}): Promise<BucketLock | undefined> {
     const found = bucketIn(await this.#metadata.read(options), bucket)
     return found && bucketLockIn(found.info)
   }
 
-  /** The lock of a new object whose client has chosen none. The caller must have just read the cluster's state. */
+  /**
+   * Returns the default lock for a new object whose client did not specify one. Reads the local
+   * replica, so the caller must have just made a linearizable read.
+   */
   async ofNew(bucket: string, options: CallOptions = {}): Promise<ObjectDetails['lock']> {
     const found = bucketIn(await this.#metadata.read({ ...options, stale: true }), bucket)
     return found && defaultLockIn(found.info)
   }
 
   /**
-   * Enables Object Lock for good, and sets the default lock of new objects. The bucket must keep versions.
+   * Permanently enables Object Lock on a bucket and sets the default lock for new objects. The
+   * bucket must have versioning enabled.
    *
-   * @throws NOT_FOUND if there is no such bucket
+   * @throws NOT_FOUND if the bucket does not exist
    */
   async setForBucket(bucket: string, lock: BucketLock, options: CallOptions = {}): Promise<void> {
     const found = bucketIn(await this.#metadata.read(options), bucket)
@@ -54,10 +71,11 @@ export class ObjectLocks {
   }
 
   /**
-   * Replaces the details of one version of an object, for example its tags or its lock.
+   * Replaces the details of one version of an object, such as its tags or its lock.
    *
-   * @param options.mayShorten ends or shortens locks with the mode `GOVERNANCE`
-   * @throws PERMISSION_DENIED if the version would be protected for a shorter time, ABORTED if it has changed
+   * @param options.mayShorten allows a lock in `GOVERNANCE` mode to be shortened or removed
+   * @throws PERMISSION_DENIED if the change would shorten the version's retention, ABORTED if the
+   *   version has changed
    */
   async describe(
     bucket: string,
@@ -81,7 +99,11 @@ export class ObjectLocks {
   }
 }
 
-/** The lock of a new object whose client has chosen none. @param bucket the entry of its bucket */
+/**
+ * Returns the default lock for a new object whose client did not specify one.
+ *
+ * @param bucket the namespace entry of the object's bucket
+ */
 export function defaultLockIn(bucket: EntryInfo): ObjectDetails['lock'] {
   const { mode, days } = bucketLockIn(bucket) ?? {}
   return mode === undefined || days === undefined ? undefined : { mode, days }

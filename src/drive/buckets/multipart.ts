@@ -1,6 +1,7 @@
 /**
- * Uploads in parts. Each part is a file in a folder of the upload, so the cluster keeps it like any other file. At the
- * end the parts become one composed file, without reading or copying their bytes.
+ * S3 multipart uploads. Each part is stored as a file in the upload's folder, so the cluster
+ * protects it like any other file. On completion, the parts are joined into one composed file
+ * without reading or copying their data.
  */
 
 import { createHash, randomBytes } from 'node:crypto'
@@ -31,9 +32,15 @@ import { type ListedObject, listedObject, lookUp, namesIn } from './entries.js'
 
 const ID = /^[0-9a-f]{32}$/
 const PARTS_MAX = 10_000
-/** With more different sizes, the details of the object don't contain them. */
+/**
+ * Maximum number of runs of equal part sizes to record. Beyond this limit, the object's details
+ * omit the part sizes.
+ */
 const SIZES_MAX = 1000
-/** Details with the checksums of the parts may be this large. The other half of their limit stays free for tags. */
+/**
+ * Maximum encoded size, in bytes, of object details that include the part checksums. The other half
+ * of the size limit for details is reserved for tags.
+ */
 const WITH_CHECKSUMS_BYTES_MAX = 8 * 1024
 
 export interface MultipartComponents {
@@ -41,21 +48,26 @@ export interface MultipartComponents {
   namespace: Pick<Namespace, 'putFile' | 'join' | 'mkdir'>
 }
 
-/** An unfinished multipart upload. `details` are those that its object will get. */
+/** An unfinished multipart upload. `details` will be applied to the resulting object. */
 export interface MultipartUpload {
-  /** 32 hexadecimal digits. */
+  /** The upload ID, as 32 hexadecimal digits. */
   id: string
   bucket: string
   key: string
-  /** Milliseconds since the epoch. */
+  /** When the upload was started, in milliseconds since the epoch. */
   startedMs: number
   details: ObjectDetails
 }
 
-/** What the source of an object or a part knows about its bytes. Both are called after the last byte. */
+/**
+ * Callbacks that describe the data of an object or part. Both are called only after the last byte
+ * has been read.
+ */
 export interface DescribedBytes {
   details: () => ObjectDetails
-  /** Set if the source computes the sha2-256 of all bytes anyway. */
+  /**
+   * Returns the SHA-256 hash of all the data. Set it only if the source computes that hash anyway.
+   */
   sha256?: (() => Uint8Array) | undefined
 }
 
@@ -64,9 +76,10 @@ export interface UploadedPart extends Omit<ListedObject, 'fileId'>, WholeFile {
   number: number
 }
 
-/** Other entries in the folder of an upload aren't parts. */
+/** Matches the file name of a part. Other entries in an upload's folder are not parts. */
 const PART_NAME = /^\d{5}$/
 
+/** Manages S3 multipart uploads, from creation through uploading parts to completion or abort. */
 export class MultipartUploads {
   readonly #components: MultipartComponents
 
@@ -75,10 +88,11 @@ export class MultipartUploads {
   }
 
   /**
-   * Begins an upload. `details` has the metadata, tags and lock of the object.
+   * Starts a multipart upload. `details` holds the metadata, tags and lock for the resulting
+   * object.
    *
-   * @returns the id of the upload
-   * @throws NOT_FOUND if there is no such bucket
+   * @returns the upload ID
+   * @throws NOT_FOUND if the bucket does not exist
    */
   async create(
     { bucket, key, details }: Pick<MultipartUpload, 'bucket' | 'key' | 'details'>,
@@ -92,7 +106,10 @@ export class MultipartUploads {
     return id
   }
 
-  /** Finds an upload. Undefined if it has ended, or belongs to another object. */
+  /**
+   * Looks up an upload by ID. Returns undefined if the upload has been completed or aborted, or
+   * belongs to a different object.
+   */
   async find(
     id: string,
     { bucket, key }: { bucket: string; key: string },
@@ -104,8 +121,11 @@ export class MultipartUploads {
   }
 
   /**
-   * Stores a part. It replaces an earlier one with the same number, which doesn't become a past version.
-   * @throws RESOURCE_EXHAUSTED if a folder above the object has no room for it and all other unfinished parts
+   * Stores a part, replacing any existing part with the same number. The replaced part is not kept
+   * in the version history.
+   *
+   * @throws RESOURCE_EXHAUSTED if this part, together with all other unfinished parts, would exceed
+   *   the quota of a folder that contains the object
    */
   async putPart(
     upload: MultipartUpload,
@@ -126,7 +146,10 @@ export class MultipartUploads {
     return policyOfParts(view, place)
   }
 
-  /** Refuses a part early if the unfinished uploads couldn't all become objects. */
+  /**
+   * Returns the space available for a part. Unfinished uploads count against the quota, so that a
+   * part is rejected early if the uploads could not all be completed.
+   */
   async #roomFor(upload: MultipartUpload, number: number, options: CallOptions): Promise<Room> {
     const view = await this.#components.metadata.read({ ...options, stale: true })
     const { bucket, key } = upload
@@ -138,7 +161,11 @@ export class MultipartUploads {
     return { ...room, bytes: room.bytes - quota.usage.uploads.bytes + replacedBytes }
   }
 
-  /** Uses a whole object as a part, without reading it. @param names its place */
+  /**
+   * Adds an existing object, in its entirety, as a part without reading its data.
+   *
+   * @param from the source object; `names` holds the components of its path
+   */
   async copyPart(
     upload: MultipartUpload,
     number: number,
@@ -158,11 +185,12 @@ export class MultipartUploads {
   }
 
   /**
-   * Uses a range of a cold object as a part, without fetching it. The MD5 of its bytes is then unknown, so its entity tag
-   * is another number of the same form.
+   * Adds a byte range of an object in cold storage as a part, without fetching the data. Because
+   * the MD5 of the range is unknown, the part gets a synthetic entity tag in the same format.
    *
-   * @returns the details of the part. Undefined if nothing was done, because no part of the object is cold
-   * @throws like {@link putPart}
+   * @returns the details of the part, or undefined if none of the object is in cold storage, in
+   *   which case nothing is done
+   * @throws the same errors as {@link putPart}
    */
   async shareColdPart(
     upload: MultipartUpload,
@@ -194,7 +222,7 @@ export class MultipartUploads {
     return details
   }
 
-  /** The parts in the order of their numbers, beginning after one. */
+  /** Lists an upload's parts in order of part number, starting after part number `after`. */
   async parts(
     { id }: MultipartUpload,
     { after = 0, limit = PARTS_MAX }: { after?: number; limit?: number },
@@ -215,7 +243,7 @@ export class MultipartUploads {
     return parts
   }
 
-  /** All unfinished uploads to a bucket, sorted by their keys. */
+  /** Lists all unfinished uploads to a bucket, sorted by key and then by start time. */
   async list(bucket: string, options: CallOptions = {}): Promise<MultipartUpload[]> {
     const view = await this.#components.metadata.read(options)
     const { directoryId } = lookUp(view, [UPLOADS_FOLDER]) ?? {}
@@ -235,10 +263,10 @@ export class MultipartUploads {
   }
 
   /**
-   * Creates the object from these parts, and removes the upload.
+   * Creates the object from the given parts and removes the upload.
    *
-   * @param options.to the names of the object's place
-   * @throws ABORTED or ALREADY_EXISTS if the object has another version
+   * @param options.to the location of the object in the namespace
+   * @throws ABORTED or ALREADY_EXISTS if the object is not at the expected version
    */
   async complete(
     upload: MultipartUpload,
@@ -268,22 +296,23 @@ export class MultipartUploads {
       ...(version !== undefined && { version }),
     }
     const made = await composeObject(this.#components.namespace, object, parts, options)
-    // The object exists now, so the client mustn't get an error. An upload that stays here expires later.
+    // The object now exists, so a failed cleanup must not fail the request. A leftover upload
+    // expires later.
     await this.abort(upload, options).catch(() => {})
     return { etag, version: made }
   }
 
-  /** Removes an upload with its parts. They don't become past versions. */
+  /** Deletes an upload and its parts. The parts are not kept in the version history. */
   async abort({ id }: Pick<MultipartUpload, 'id'>, options: CallOptions = {}): Promise<void> {
     await removePart(this.#components, id, options)
   }
 }
 
 /**
- * Creates an object that consists of whole files, without copying their bytes.
+ * Creates an object by concatenating whole files, without copying their data.
  *
- * @returns the number of its version
- * @throws ABORTED or ALREADY_EXISTS if the object has another version than this
+ * @returns the new version number
+ * @throws ABORTED or ALREADY_EXISTS if the object is not at the expected `version`
  */
 export async function composeObject(
   namespace: Pick<Namespace, 'join'>,
@@ -317,13 +346,19 @@ function uploadIn(view: View, id: string): MultipartUpload | undefined {
   return { id, ...upload, startedMs: Number(info.attributes.mtimeNs / 1_000_000n), details }
 }
 
-/** As in AWS: the MD5 of the MD5s of all parts, and their number. */
+/**
+ * Computes a multipart entity tag as AWS does: the MD5 of the concatenated part MD5s, followed by
+ * the number of parts.
+ */
 function etagOf(parts: readonly UploadedPart[]): string {
   const hash = createHash('md5').update(parts.map(({ details }) => details.etag).join(''), 'hex')
   return `${hash.digest('hex')}-${parts.length}`
 }
 
-/** Adds the checksums of the parts, if there is room. An object has a checksum only if each part has one. */
+/**
+ * Adds the part checksums to an object's details, if they fit within the size limit. An object has
+ * a checksum only if all of its parts have one.
+ */
 function withChecksumsOf(parts: readonly UploadedPart[], details: ObjectDetails): ObjectDetails {
   if (details.checksum === undefined) return details
   const values = parts.map((part) => part.details.checksum?.value ?? '')
@@ -331,7 +366,10 @@ function withChecksumsOf(parts: readonly UploadedPart[], details: ObjectDetails)
   return encodeDetails(all).byteLength > WITH_CHECKSUMS_BYTES_MAX ? details : all
 }
 
-/** Equal sizes in a row are one pair: size and number. */
+/**
+ * Run-length encodes the part sizes as `[size, count, …]`. Returns an empty array if there are too
+ * many runs.
+ */
 function sizesOf(parts: readonly UploadedPart[]): number[] {
   const runs: number[] = []
   for (const { sizeBytes } of parts) {

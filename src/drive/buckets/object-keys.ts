@@ -1,18 +1,25 @@
-/** Lists the keys of a bucket whose keys may contain any slashes. */
+/** Lists the keys of a bucket with a flat key space, in which keys may contain slashes anywhere. */
 import type { AbortOptions } from '../../base/index.js'
 import { type DirectoryId, entryIn, listEntries, type View } from '../../metadata/index.js'
 import type { KeyEntry } from './folder-keys.js'
 
-/** Greater than every other character, so that a key with it is after all keys with the same beginning. */
+/**
+ * The highest Unicode code point. Appending it to a prefix gives a key that sorts after the other
+ * keys with that prefix.
+ */
 const LAST = '\u{10ffff}'
 
 export interface ObjectKeysOptions extends AbortOptions {
-  /** The smallest key. */
+  /** The key at which the listing starts (inclusive). */
   from: string
-  /** Keys that begin with this are not wanted any more. The reader changes it. */
+  /** Keys that start with this prefix are skipped. The consumer updates it while iterating. */
   skip: { prefix: string }
 }
 
+/**
+ * Yields the keys of a flat bucket in sorted order, starting at `from` and omitting keys that start
+ * with `skip.prefix`.
+ */
 export async function* objectKeys(
   view: View,
   directoryId: DirectoryId,
@@ -28,7 +35,7 @@ export async function* objectKeys(
       for (const info of page) {
         if (skip.prefix === '' || !info.name.startsWith(skip.prefix)) yield { key: info.name, info }
       }
-      // Many keys with this prefix may follow, so the next ones are searched.
+      // Many more keys with this prefix may follow, so seek past them instead of reading them.
       if (skip.prefix === '' || !page.at(-1)!.name.startsWith(skip.prefix)) continue
       next = skip.prefix + LAST
       break

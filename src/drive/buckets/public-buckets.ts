@@ -1,4 +1,4 @@
-/** What anybody may do in buckets, by their policies and ACLs. */
+/** Anonymous access to buckets, as granted by bucket policies and ACLs. */
 
 import { createHash } from 'node:crypto'
 import { DpsError, humanBytes, shellWord } from '../../base/index.js'
@@ -40,19 +40,22 @@ import {
   type StoredObject,
 } from './entries.js'
 
-/** What anybody may do in a bucket, for display. Each list has keys, or key prefixes that end with `*`. */
+/**
+ * Summary of the anonymous access that a bucket allows, for display. Each list contains keys, or
+ * key prefixes that end with `*`.
+ */
 export interface PublicBucket {
-  /** `s3://photos`, or `/photos` for a folder. */
+  /** The bucket's display path: `s3://photos`, or `/photos` if the bucket is a folder. */
   path: string
   read: string[]
   list: string[]
   upload: string[]
   remove: string[]
-  /** Whether single objects have been given the ACL `public-read`. */
+  /** Whether any individual objects have been given the `public-read` ACL. */
   hasPublicObjects: boolean
 }
 
-/** The public rights of one bucket at one moment. */
+/** A snapshot of one bucket's anonymous access permissions. */
 export class PublicRights {
   readonly access: PublicAccess
   readonly #isFolder: boolean
@@ -62,32 +65,37 @@ export class PublicRights {
     this.#isFolder = isFolder
   }
 
-  /** Whether the policy or the ACL of the bucket grants anything. */
+  /** Whether the bucket's policy or ACL grants any anonymous access. */
   get isPublic(): boolean {
     return this.access.policy.grants.length > 0 || this.access.hasPublicAcl
   }
 
   /**
-   * Whether the policy or the ACL of the bucket allows the action without an access key.
+   * Checks whether the bucket's policy or ACL allows an action without an access key.
    *
-   * @param key of the object, or the prefix of a listing
+   * @param key the object key, or the prefix for a listing
    */
   allows(action: PublicAction, key: string): boolean {
-    // As a path, such a key could name a file that the pattern doesn't match.
+    // Reject keys with empty, `.` or `..` components, because as paths they could resolve to a file
+    // that the pattern does not match.
     if (this.#isFolder && /(^|\/)(\/|\.\.?(\/|$))/.test(key)) return false
-    // The folder may be the one that has the quota.
+    // Anonymous clients must not delete folders, because the folder may be the one that carries the
+    // quota.
     if (this.#isFolder && action === 'DeleteObject' && key.endsWith('/')) return false
     const { policy, hasPublicAcl } = this.access
     return (hasPublicAcl && action === 'ListBucket') || isGranted(policy.grants, action, key)
   }
 
-  /** Whether the object has the ACL `public-read`. */
+  /** Checks whether an object has a valid `public-read` ACL. */
   hasPublicAcl({ key, details }: Pick<StoredObject, 'key' | 'details'>): boolean {
     const { objectAclsSince: since } = this.access
     return since > 0 && details.publicMark === markOf(since, key)
   }
 
-  /** Whether anybody may read the object, by the policy of the bucket or by the object's own ACL. */
+  /**
+   * Checks whether an object can be read anonymously, either through the bucket's policy or through
+   * the object's own ACL.
+   */
   mayRead(object: Pick<StoredObject, 'key' | 'details'>): boolean {
     return this.allows('GetObject', object.key) || this.hasPublicAcl(object)
   }
@@ -97,6 +105,10 @@ export interface PublicBucketsComponents {
   metadata: Pick<Metadata, 'execute' | 'read' | 'onApplied'>
 }
 
+/**
+ * Reads and changes the anonymous access permissions of buckets, and enforces the quota for
+ * anonymous uploads.
+ */
 export class PublicBuckets {
   readonly #components: PublicBucketsComponents
 
@@ -104,17 +116,26 @@ export class PublicBuckets {
     this.#components = components
   }
 
-  /** A bucket that doesn't exist grants nothing. */
+  /**
+   * Returns a bucket's anonymous access permissions. A bucket that does not exist grants nothing.
+   */
   async rights(bucket: string, options: BucketReadOptions = {}): Promise<PublicRights> {
     return rightsIn(await this.#components.metadata.read(options), bucket)
   }
 
-  /** The listener runs after rights may have changed. @returns removes the listener */
+  /**
+   * Registers a listener that is called whenever the anonymous access permissions may have changed.
+   *
+   * @returns a function that removes the listener
+   */
   onChange(listener: () => void): () => void {
     return this.#components.metadata.onApplied(listener, [PREFIX.publicAccess])
   }
 
-  /** The buckets in which anybody may do something. With a scope, only the rights that reach into it. */
+  /**
+   * Lists the buckets that allow any anonymous access. If a scope is given, only the permissions
+   * that overlap it are included.
+   */
   async list({
     scope,
     ...options
@@ -139,7 +160,7 @@ export class PublicBuckets {
     })
   }
 
-  /** Whether anybody may read the file at this path of the namespace. */
+  /** Checks whether the file at a namespace path can be read anonymously. */
   async isReadable(path: string, options: CallOptions = {}): Promise<boolean> {
     const view = await this.#components.metadata.read(options)
     const names = namesInPath(path)
@@ -151,10 +172,10 @@ export class PublicBuckets {
   }
 
   /**
-   * Changes the policy or the ACL of a bucket.
+   * Updates a bucket's policy or ACL.
    *
-   * @throws NOT_FOUND if there is no such bucket, FAILED_PRECONDITION if the policy allows uploads where no quota
-   * applies
+   * @throws NOT_FOUND if the bucket does not exist, FAILED_PRECONDITION if the policy allows
+   *   uploads to a location that has no quota
    */
   async set(
     bucket: string,
@@ -171,8 +192,9 @@ export class PublicBuckets {
   }
 
   /**
-   * Returns the `publicMark` that gives an object the ACL `public-read`. The mark is valid only for this key, and only until
-   * {@link withdraw}. So a copy that a writer makes in the drive is private.
+   * Returns the `publicMark` that gives an object the `public-read` ACL. The mark is valid only for
+   * this key, and only until {@link withdraw} is called. This ensures that a copy of the object
+   * made in the drive is private.
    */
   async markFor(bucket: string, key: string, options: CallOptions = {}): Promise<string> {
     const { metadata } = this.#components
@@ -184,7 +206,11 @@ export class PublicBuckets {
     return markOf(since, key)
   }
 
-  /** Ends the policy and all public ACLs of a bucket, and of a folder with its name. @throws NOT_FOUND if there are none */
+  /**
+   * Revokes the policy and all public ACLs of a bucket, and of any folder with the same name.
+   *
+   * @throws NOT_FOUND if neither has any public access
+   */
   async withdraw(bucket: string, options: CallOptions = {}): Promise<void> {
     const { metadata } = this.#components
     const view = await metadata.read(options)
@@ -202,11 +228,13 @@ export class PublicBuckets {
   }
 
   /**
-   * How many bytes anybody may still send for a key. Unlike for other writers, files, uploads and all past versions must fit
-   * into the quota together. Reads this node's replica.
+   * Returns how many more bytes can be uploaded anonymously to a key. This is stricter than for
+   * other writers: files, unfinished uploads and all earlier versions must fit within the quota
+   * together. Reads the local replica.
    *
-   * @param options.beginsUpload the caller wants to begin an upload in parts
-   * @throws FAILED_PRECONDITION without a quota, RESOURCE_EXHAUSTED
+   * @param options.beginsUpload true if the caller is about to start a multipart upload
+   * @throws FAILED_PRECONDITION if no quota applies, or if a multipart upload is started while the
+   *   version history is locked
    */
   async room(
     bucket: string,
@@ -231,7 +259,10 @@ export class PublicBuckets {
   }
 }
 
-/** Whether a key, or the beginning of keys with a `*`, can name something in the scope. */
+/**
+ * Checks whether a pattern (a key, or a key prefix followed by `*`) can match anything within the
+ * scope.
+ */
 function reaches(scope: Scope | undefined, bucketPath: string, pattern: string): boolean {
   const start = `/${nameOfS3Bucket(bucketPath) ?? bucketPath.slice(1)}/${pattern.replace(/\*$/, '')}`
   if (isInScope(scope, start)) return true
@@ -250,7 +281,11 @@ function directoryOf(view: View, bucket: string): number {
   throw new DpsError('NOT_FOUND', `there is no bucket ${bucket}`)
 }
 
-/** The quotas for a key. @throws FAILED_PRECONDITION if there is none */
+/**
+ * Returns the quotas that apply to a key.
+ *
+ * @throws FAILED_PRECONDITION if no quota applies
+ */
 function quotasAt(view: View, bucket: string, key: string) {
   const names = namesIn(view, bucket, key).slice(0, -1)
   const { directoryId } = nearestFolder(view, { directoryId: ROOT_DIRECTORY, names })

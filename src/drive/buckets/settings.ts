@@ -1,4 +1,7 @@
-/** The settings of a bucket, which programs make by S3. They are attributes of its folder. */
+/**
+ * Bucket settings that clients configure through the S3 API. They are stored as attributes of the
+ * bucket's folder.
+ */
 import { DpsError } from '../../base/index.js'
 import {
   type EntryInfo,
@@ -13,43 +16,56 @@ import { bucketIn } from './entries.js'
 export interface LifecycleRule {
   id: string
   isEnabled: boolean
-  /** The rule is for all keys that begin with this. */
+  /** The rule applies to all keys that start with this prefix. */
   prefix: string
-  /** How the client wrote the prefix. Undefined: in `Filter`. Terraform waits until it reads the same rule back. */
+  /**
+   * The form in which the client specified the prefix; undefined means inside `Filter`. It is
+   * preserved because Terraform waits until it reads back exactly the rule that it wrote.
+   */
   form?: 'none' | 'prefix' | 'empty-filter' | 'and'
-  /** Removes objects this many days after they were stored. */
+  /** Deletes objects this many days after they were stored. */
   days?: number
-  /** Removes all objects from this time on, in milliseconds since the epoch. */
+  /** Deletes all objects once this time is reached, in milliseconds since the epoch. */
   dateMs?: number
-  /** Removes the delete markers of keys that never had a version. Others always end with the last version before them. */
+  /**
+   * Removes the delete markers of keys that never had a version. Other delete markers always expire
+   * together with the last version that precedes them.
+   */
   dropsMarkers?: boolean
-  /** Removes noncurrent versions this many days after they were replaced or removed. */
+  /** Deletes noncurrent versions this many days after they were replaced or deleted. */
   earlierDays?: number
-  /** Aborts multipart uploads this many days after they began. */
+  /** Aborts multipart uploads this many days after they were started. */
   uploadDays?: number
 }
 
 export interface BucketSettings {
-  /** When old objects are removed. */
+  /** The lifecycle rules, which determine when old objects are deleted. */
   lifecycle?: LifecycleRule[] | undefined
-  /** Only shown: the header `x-amz-transition-default-minimum-object-size` that came with the rules. */
+  /**
+   * Value of the `x-amz-transition-default-minimum-object-size` header that was sent with the
+   * rules. It is only reported back and has no effect.
+   */
   transitionSize?: string | undefined
   tags?: [key: string, value: string][] | undefined
-  /** The CORS rules: which web pages may use the objects. */
+  /** The CORS rules, which determine the web origins that may access the objects. */
   cors?:
     | {
         id?: string
         origins: string[]
         methods: string[]
-        /** The request headers that pages may send. */
+        /** Request headers that web pages are allowed to send. */
         headers: string[]
-        /** The response headers that pages may read. */
+        /** Response headers that web pages are allowed to read. */
         exposed: string[]
         maxAgeSeconds?: number
       }[]
     | undefined
 }
 
+/**
+ * Parses a bucket's settings from the attributes of its folder. Removed settings and attributes
+ * that are not valid JSON are ignored.
+ */
 export function settingsIn({ attributes }: EntryInfo): BucketSettings {
   const names = [...(attributes.user?.keys() ?? [])]
   const parts = names.filter((name) => name.startsWith(S3_SETTINGS_ATTRIBUTE)).sort()
@@ -61,12 +77,18 @@ function parsed(bytes: Uint8Array): unknown {
   try {
     return JSON.parse(Buffer.from(bytes).toString())
   } catch {
-    // A program has written something else by the mounted folder.
+    // A program has overwritten the attribute through the mounted drive with something that is not
+    // JSON.
     return {}
   }
 }
 
-/** Changes some settings. Undefined removes one. @throws NOT_FOUND, RESOURCE_EXHAUSTED if they are too long */
+/**
+ * Updates the given settings of a bucket. A value of undefined removes that setting.
+ *
+ * @throws NOT_FOUND if the bucket does not exist, RESOURCE_EXHAUSTED if the settings exceed the
+ *   size limit
+ */
 export async function changeSettings(
   metadata: StateClient,
   bucket: string,
@@ -76,7 +98,8 @@ export async function changeSettings(
   const found = bucketIn(await metadata.read(options), bucket)
   if (found === undefined) throw new DpsError('NOT_FOUND', `there is no bucket ${bucket}`)
   const place = { directoryId: ROOT_DIRECTORY, names: found.names }
-  // Each setting has its own attribute, so that changes of different settings at the same time don't undo each other.
+  // Each setting has its own attribute, so that concurrent updates of different settings don't
+  // overwrite each other.
   for (const [setting, changed = null] of Object.entries(changes)) {
     const name = `${S3_SETTINGS_ATTRIBUTE}.${setting}`
     const value = Buffer.from(JSON.stringify({ [setting]: changed }))

@@ -1,4 +1,4 @@
-/** Reads the versions of objects from a view of the state. */
+/** Reads object versions from a view of the replicated state. */
 import {
   type CallerOptions,
   type EntryInfo,
@@ -19,39 +19,59 @@ import { objectOf, type StoredObject } from './entries.js'
 import { compareKeys } from './folder-keys.js'
 import { objectKeys } from './object-keys.js'
 
-/** How often the versions of a key are read while others change it. */
+/**
+ * Maximum number of attempts to read a key's versions while the key is being modified concurrently.
+ */
 const ATTEMPTS = 16
-/** The id of versions that were stored while the bucket kept none. Each key has at most one. */
+/**
+ * The version ID of an object that was stored while versioning was not enabled. Each key has at
+ * most one such version.
+ */
 export const NO_ID = 'null'
 
 /** A version of an object, or a delete marker. Times are in milliseconds since the epoch. */
 export interface ObjectVersion {
   key: string
-  /** The version id of S3: a log index in decimal digits, or {@link NO_ID}. */
+  /** The S3 version ID: a log index in decimal, or {@link NO_ID}. */
   id: string
   isLatest: boolean
   modifiedMs: number
-  /** Undefined for a delete marker: the object was removed at this time. */
+  /**
+   * The object's data and details. Undefined for a delete marker, which records that the object was
+   * deleted at `modifiedMs`.
+   */
   object?: StoredObject
-  /** The number of the past version. Undefined for the current object, and for markers. */
+  /**
+   * Number of the corresponding past version in the namespace. Undefined for the current object and
+   * for delete markers.
+   */
   past?: number
-  /** The time at which the past version was replaced or removed. */
+  /** Time at which this version was replaced or deleted. */
   endedMs?: number
-  /** The past version from which this version or marker was read. Undefined for the current object. */
+  /**
+   * The past version in the namespace from which this version or delete marker was derived.
+   * Undefined for the current object.
+   */
   source?: Pick<NumberedVersion, 'number' | 'isReplaced'>
-  /** Set for one of several markers of the same past version: the log index of its deletion. */
+  /**
+   * Log index of the deletion that created this delete marker. Set only if several markers are
+   * stacked on the same past version.
+   */
   stackedAt?: number
-  /** True for a marker that has no version before it, and so hides nothing. */
+  /** True for a delete marker that has no version before it, and therefore hides nothing. */
   isOnlyMarker?: boolean
 }
 
-/** A bucket that is a folder keeps no versions, so each of its files is the only one. */
+/**
+ * Describes a file in a folder bucket as an object version. Folder buckets are not versioned, so
+ * the file is always the only version.
+ */
 export function onlyVersion(key: string, info: EntryInfo): ObjectVersion {
   const object = objectOf(key, info)
   return { key, id: NO_ID, isLatest: true, modifiedMs: object.modifiedMs, object }
 }
 
-/** Current keys and those that have only earlier versions, in the order of their bytes. */
+/** Yields all keys of a bucket in byte order, including keys that have only earlier versions. */
 export async function* allKeys(
   view: View,
   directoryId: number,
@@ -73,9 +93,11 @@ export async function* allKeys(
 }
 
 /**
- * All versions of a key, the newest first. With a limit by default, many new versions would hide a locked one.
+ * Returns all versions and delete markers of a key, newest first. There is no default limit,
+ * because enough new versions could then hide a locked one.
  *
- * @param options.caller doesn't get the versions that ended while the bucket had a name that it may not use
+ * @param options.caller hides the versions that were replaced or deleted while the bucket had a
+ *   name that this caller cannot access
  */
 export async function versionsOf(
   view: View,
@@ -86,7 +108,8 @@ export async function versionsOf(
   for (let attempt = 1; ; attempt++) {
     const info = entryIn(view, directoryId, key)
     const versions = await versionsWith(view, directoryId, key, { info, limit, caller })
-    // The view changes meanwhile. A past version that has become the current one would be missing.
+    // The view is live, so retry if the key changed during the read. Otherwise a past version that
+    // has just become the current one would be missing.
     const isSame = entryIn(view, directoryId, key)?.version === info?.version
     if (isSame || attempt === ATTEMPTS) return versions
   }
@@ -105,7 +128,7 @@ async function versionsWith(
     versioning !== undefined && isVersioned(versioning, index) ? String(index) : NO_ID
   const versions: Omit<ObjectVersion, 'isLatest'>[] = []
   const add = (version: Omit<ObjectVersion, 'isLatest'>) => {
-    // A newer version without an id has replaced this one.
+    // A newer version without an ID has replaced this one.
     if (version.id === NO_ID && versions.some(({ id }) => id === NO_ID)) return
     versions.push(version)
   }
@@ -124,7 +147,8 @@ async function versionsWith(
     const { entry, number, isReplaced, untilIndex } = each
     if (untilIndex <= versioning![0]! || (entry.kind !== 'file' && !isOnlyMarker(each))) continue
     const isKept = isKeptVersion(versioning, each)
-    // The version that replaced this one was dropped after its own removal.
+    // This also covers the case in which the version that replaced this one was itself deleted and
+    // then dropped.
     const isRemoved = info === undefined && versions.length === 0 && (isKept || !isReplaced)
     const source = { number, isReplaced }
     const markers = [{ index: untilIndex, timeMs: each.endedAtMs }, ...(each.laterMarkers ?? [])]

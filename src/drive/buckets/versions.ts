@@ -1,6 +1,7 @@
 /**
- * The versions of objects in buckets that keep them. An earlier version is an ordinary past version of the namespace, but
- * doesn't expire. The number of a version is the log index of its put, and that of a delete marker the log index of the removal.
+ * Object versions in versioned buckets. An earlier version is an ordinary past version in the
+ * namespace, except that it does not expire. The ID of a version is the log index of the put that
+ * created it, and the ID of a delete marker is the log index of the deletion.
  */
 import { DpsError, toDpsError } from '../../base/index.js'
 import { cidOfBytes } from '../../content/index.js'
@@ -25,7 +26,9 @@ export interface VersionPage {
   isTruncated: boolean
 }
 
-/** How often a removal is tried while others change the same key. */
+/**
+ * Maximum number of attempts to delete a version while the same key is being modified concurrently.
+ */
 const ATTEMPTS = 200
 
 export type VersioningStatus = 'Enabled' | 'Suspended'
@@ -33,7 +36,10 @@ export type VersioningStatus = 'Enabled' | 'Suspended'
 export interface ListVersionsOptions {
   prefix: string
   delimiter: string
-  /** Only versions after this one. Without an id, only keys after this one. */
+  /**
+   * Limits the listing to versions after this one. If `id` is empty, the listing starts at the next
+   * key.
+   */
   after: { key: string; id: string }
   limit: number
 }
@@ -41,10 +47,14 @@ export interface ListVersionsOptions {
 export interface ObjectVersionsComponents {
   metadata: StateClient
   files: Pick<FilesService, 'open'>
-  /** Peer id of this node, which makes the changes. */
+  /** Peer ID of this node, which is recorded as the author of the changes. */
   peerId: string
 }
 
+/**
+ * Implements S3 versioning: enables or suspends it for a bucket, and lists, opens and deletes
+ * object versions and delete markers.
+ */
 export class ObjectVersions {
   readonly #components: ObjectVersionsComponents
 
@@ -52,7 +62,10 @@ export class ObjectVersions {
     this.#components = components
   }
 
-  /** Undefined if the bucket has never kept versions. */
+  /**
+   * Returns a bucket's versioning status, or undefined if versioning has never been configured for
+   * it.
+   */
   async status(
     bucket: string,
     options: BucketReadOptions = {},
@@ -63,7 +76,13 @@ export class ObjectVersions {
     return versioning && (versioning.length % 2 === 1 ? 'Enabled' : 'Suspended')
   }
 
-  /** @throws UNIMPLEMENTED for a folder of the drive, FAILED_PRECONDITION if the cluster keeps no past versions */
+  /**
+   * Enables or suspends versioning for a bucket. Does nothing if the bucket already has that
+   * status.
+   *
+   * @throws UNIMPLEMENTED if the bucket is a folder of the drive, FAILED_PRECONDITION if version
+   *   history is disabled for the bucket
+   */
   async setStatus(
     bucket: string,
     status: VersioningStatus,
@@ -95,7 +114,11 @@ export class ObjectVersions {
     await metadata.execute({ type: 'setUserAttribute', place, name, value }, options)
   }
 
-  /** All versions of a key, the newest first. @param options.limit reads only this many past versions */
+  /**
+   * Returns all versions and delete markers of a key, newest first.
+   *
+   * @param options.limit maximum number of past versions to read
+   */
   async of(
     bucket: string,
     key: string,
@@ -108,7 +131,11 @@ export class ObjectVersions {
     return file?.kind === 'file' ? [onlyVersion(key, file)] : []
   }
 
-  /** One page of the versions and delete markers of a bucket. @throws NOT_FOUND if there is no such bucket */
+  /**
+   * Returns one page of a bucket's versions and delete markers.
+   *
+   * @throws NOT_FOUND if the bucket does not exist
+   */
   async list(
     bucket: string,
     { prefix, delimiter, after, limit }: ListVersionsOptions,
@@ -137,7 +164,7 @@ export class ObjectVersions {
       if (cut !== -1) {
         const common = key.slice(0, cut + delimiter.length)
         if (common === last || compareKeys(common, after.key) <= 0) continue
-        // The caller may not see all versions.
+        // Skip the key if all of its versions are hidden from the caller.
         if (options.caller && (await versionsOf(view, directoryId!, key, options)).length === 0)
           continue
         if (items.length === limit) return { items, isTruncated: true }
@@ -156,7 +183,7 @@ export class ObjectVersions {
     return { items, isTruncated: false }
   }
 
-  /** Opens the content of a version. The caller must close it. */
+  /** Opens a version's data for reading. The caller must close the handle. */
   open(
     { fileId, sizeBytes }: StoredObject,
     options: ContentOpenOptions = {},
@@ -165,7 +192,9 @@ export class ObjectVersions {
   }
 
   /**
-   * Removes one version for good. If it was the latest one, the version before it takes its place.
+   * Permanently deletes one version or delete marker. If it was the latest version, the previous
+   * one becomes current.
+   *
    * @throws PERMISSION_DENIED if the version is locked
    */
   async remove(
@@ -174,7 +203,7 @@ export class ObjectVersions {
     options: CallOptions = {},
   ): Promise<ObjectVersion | undefined> {
     let gone: ObjectVersion | undefined
-    // Others may change the versions of this key at the same time.
+    // Retry on conflicts, because other clients may be changing this key's versions concurrently.
     for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
       const versions = await this.of(bucket, key, options)
       const at = versions.findIndex((version) => version.id === id)
@@ -182,7 +211,7 @@ export class ObjectVersions {
       try {
         await this.#removeAt(bucket, versions, at, options)
         gone = versions[at]!
-        // A version without an id may have hidden an earlier one.
+        // A version without an ID may have been hiding an earlier one, which must be deleted too.
         if (id !== NO_ID) return gone
       } catch (error) {
         if (!['ABORTED', 'ALREADY_EXISTS'].includes(toDpsError(error).code)) throw error
@@ -194,7 +223,7 @@ export class ObjectVersions {
   /**
    * Adds a delete marker to a key that has no current object.
    *
-   * @returns the id of the newest marker. Undefined if another call has just changed the key
+   * @returns the ID of the newest delete marker, or undefined if the key was modified concurrently
    */
   async addMarker(
     bucket: string,
@@ -207,7 +236,8 @@ export class ObjectVersions {
     const { metadata } = this.#components
     const view = await metadata.read({ ...options, stale: true })
     const past = source && pastVersionOf(view, source.number)
-    // Otherwise the past version expires, and the new marker would end with it.
+    // Stack a marker only on a past version that is retained. Any other past version expires, and
+    // would take the new marker with it.
     const isKept = past !== undefined && isKeptVersion(versioningOf(view, past.directoryId), past)
     if (source !== undefined && (source.isReplaced || !isKept)) return id
     const place = { directoryId: ROOT_DIRECTORY, names: namesIn(view, bucket, key) }
@@ -241,7 +271,8 @@ export class ObjectVersions {
     const [current] = versions
     const near = versions.slice(Math.max(0, at - 1), at + 2)
     const next = versions[at + 1]
-    // The markers that follow a removed object are stacked on those before it.
+    // When an object is deleted, the delete markers that follow it are stacked onto those that
+    // precede it.
     const heir = object !== undefined && !isLatest ? next?.source?.number : next?.past
     const view = await metadata.read({ ...options, stale: true })
     const { names } = found(bucketIn(view, bucket), bucket)
@@ -263,7 +294,8 @@ export class ObjectVersions {
 
 function removalOf({ object, source }: ObjectVersion, heir: number | undefined) {
   if (source === undefined) return {}
-  // A marker without an id can hide an object without an id. Then this object must go, or the marker would stay.
+  // A delete marker without an ID can hide an object without an ID. That object must then be
+  // deleted, or the marker would remain.
   const isHiding = source.isReplaced && source.number !== heir
   return object !== undefined || isHiding ? { past: source.number } : { marker: source.number }
 }

@@ -1,22 +1,38 @@
-/** Bounds the memory for the lists of chunks that uploads keep. A few bytes of a request can name very many chunks. */
+/**
+ * Limits the memory that uploads use for their chunk lists. The limit is needed because a request
+ * of only a few bytes can refer to a very large number of chunks.
+ */
 import { DpsError, FairLimit, memoryBudget, type Party } from '../../base/index.js'
 
-/** About what all lists of a resumed upload need for one chunk. */
+/** Approximate memory per chunk, in bytes, across all the lists that a resumed upload keeps. */
 const BYTES_PER_CHUNK = 512
-/** Chunks are counted in such steps. The first one is part of the memory that every upload has. */
+/**
+ * Granularity at which chunks are counted. The first step is covered by the base memory allowance
+ * of every upload.
+ */
 const STEP = 1024
 
-/** Says that the lists of a call have at least so many chunks. @throws TooManyChunks */
+/**
+ * Reports that the current call's lists hold at least `chunks` chunks.
+ *
+ * @throws TooManyChunks if that exceeds the caller's share of the memory
+ */
 export type CountChunks = (chunks: number) => void
 
+/** Shares a memory budget for chunk lists fairly among the parties that are uploading. */
 export class ChunkLists {
   readonly #limit = new FairLimit(memoryBudget() / 2 / BYTES_PER_CHUNK)
 
-  /** Counts the chunks of `work` until it ends. @param party undefined for the owner of the node, who has no limit */
+  /**
+   * Runs `work` and charges the chunks that it reports to `party` until it finishes.
+   *
+   * @param party the party to charge, or undefined for the node's owner, who has no limit
+   */
   async run<T>(party: Party | undefined, work: (count: CountChunks) => Promise<T>): Promise<T> {
     if (party === undefined) return await work(() => {})
     const limit = this.#limit
-    // Anything fits for a party that has nothing, so the first step is counted without asking.
+    // The limit always admits a party that holds nothing yet, so the first step is charged without
+    // a check.
     let counted = STEP
     limit.add(party, counted)
     try {
@@ -34,7 +50,10 @@ export class ChunkLists {
   }
 }
 
-/** Unlike a full disk, this may pass when other uploads end. */
+/**
+ * Thrown when an upload's chunk lists exceed its memory budget. Unlike a full disk, this condition
+ * may clear when other uploads finish.
+ */
 export class TooManyChunks extends DpsError {
   constructor() {
     super('RESOURCE_EXHAUSTED', 'the node has too little memory for such a large file', {

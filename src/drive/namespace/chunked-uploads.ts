@@ -1,6 +1,7 @@
 /**
- * Uploads whose sender names the upload and its chunks, and may name the file only at the end. The chunks are stored
- * like the parts of S3, so every node can continue an upload, and joining them copies no bytes.
+ * Chunked uploads, in which the client chooses the names of the upload and of its chunks, and may
+ * not specify the destination file until the end. The chunks are stored like S3 multipart parts, so
+ * any node can continue an upload, and joining the chunks copies no data.
  */
 
 import { createHash, type Hash } from 'node:crypto'
@@ -26,20 +27,26 @@ import {
 import { checkRoom, roomAt } from './quotas.js'
 import type { ExpectedVersion } from './types.js'
 
-/** As in S3 and Nextcloud. Limits the memory for the list of an upload. */
+/**
+ * Maximum number of chunks per upload, the same as in S3 and Nextcloud. It bounds the memory needed
+ * to list an upload's chunks.
+ */
 const CHUNKS_MAX = 10_000
-/** The uploads whose hashes a node remembers. */
+/** Maximum number of uploads for which a node keeps running hashes in memory. */
 const HASHED_UPLOADS_MAX = 1000
 
-/** The sender names the type of its checksum only at the end. */
+/**
+ * Hash algorithms that are computed for an upload. All of them are needed because the client
+ * specifies its checksum type only at the end.
+ */
 export const UPLOAD_HASH_TYPES = ['SHA256', 'SHA1', 'MD5']
 
-/** The chunks that have arrived at this node one after the other. */
+/** Running hash state for the chunks of an upload that this node has received in sequence. */
 interface Arrived {
   chunks: number
-  /** Identifies their contents and their order. */
+  /** A digest that identifies the chunks' CIDs and their order. */
   key: string
-  /** Of all their bytes, one for each of {@link UPLOAD_HASH_TYPES}. */
+  /** Running hashes over all the chunks' data, one for each of {@link UPLOAD_HASH_TYPES}. */
   hashes: readonly Hash[]
 }
 
@@ -47,7 +54,7 @@ function nothingArrived(): Arrived {
   return { chunks: 0, key: '', hashes: UPLOAD_HASH_TYPES.map((type) => createHash(type)) }
 }
 
-/** Passes the bytes on, and adds them to the hashes. */
+/** Yields the data from `source` unchanged, feeding it into each of the hashes along the way. */
 export async function* hashing(source: AsyncIterable<Uint8Array>, hashes: readonly Hash[]) {
   for await (const piece of source) {
     for (const hash of hashes) hash.update(piece)
@@ -59,16 +66,25 @@ export interface ChunkedUploadsComponents extends PartFolderComponents {
   files: Pick<FilesService, 'open'>
 }
 
-/** Equal names of different senders are different uploads. */
+/**
+ * Identifies an upload. Names are scoped to the sender, so two senders can use the same name
+ * without conflict.
+ */
 export interface UploadName {
   sender: string
   name: string
 }
 
-/** Except for `create`, the methods throw NOT_FOUND if the upload has ended or expired. */
+/**
+ * Manages chunked uploads. All methods except `create` throw NOT_FOUND if the upload has finished
+ * or expired.
+ */
 export class ChunkedUploads {
   readonly #components: ChunkedUploadsComponents
-  /** By the ids of the uploads. Only with an overflow, because the chunks may then be cold before the last one arrives. */
+  /**
+   * Running hashes by upload ID. They are kept only if an overflow vault is configured, because
+   * early chunks may then move to cold storage before the last one arrives.
+   */
   readonly #arrived = new LRUCache<string, Arrived>({ max: HASHED_UPLOADS_MAX })
 
   constructor(components: ChunkedUploadsComponents) {
@@ -76,9 +92,12 @@ export class ChunkedUploads {
   }
 
   /**
-   * @param file.paths where the file may end up, at least one. The chunks count for the quota of the path with the most room
-   * @returns false if the upload exists already
-   * @throws RESOURCE_EXHAUSTED if no path has room for the file
+   * Starts a chunked upload.
+   *
+   * @param file.paths the possible destinations of the file, at least one. The chunks count against
+   *   the quota of the path with the most free space
+   * @returns false if the upload already exists
+   * @throws RESOURCE_EXHAUSTED if none of the paths has enough free space for the file
    */
   async create(
     upload: UploadName,
@@ -96,7 +115,11 @@ export class ChunkedUploads {
     return true
   }
 
-  /** Replaces an earlier chunk with this name. @param name begins with a digit, and has no slash */
+  /**
+   * Stores a chunk, replacing any existing chunk with the same name.
+   *
+   * @param name must start with a digit and must not contain a slash
+   */
   async putChunk(
     upload: UploadName,
     name: string,
@@ -110,7 +133,7 @@ export class ChunkedUploads {
     const id = idOf(upload)
     const put = (bytes: AsyncIterable<Uint8Array>) =>
       putPart(this.#components, `${id}/${name}`, bytes, { policy }, unscoped(call))
-    // A sender repeats a chunk if it got no answer.
+    // Don't hash a chunk twice: a client resends a chunk if it did not get a response.
     if (overflowVaultOf(view) === undefined || entryIn(view, folder.id, name) !== undefined) {
       await put(source)
       return
@@ -125,14 +148,15 @@ export class ChunkedUploads {
     })
   }
 
-  /** The chunks that have arrived completely. */
+  /** Lists the chunks that have been received in full. */
   async chunks(upload: UploadName, call: CallOptions): Promise<UploadedChunk[]> {
     const { view, folder } = await this.#find(upload, call)
     return listParts(view, folder.id, call)
   }
 
   /**
-   * Hashes the file that these chunks would become. Reads those that were not hashed while they arrived.
+   * Computes the hash of the file that the given chunks would form. Chunks that were not hashed on
+   * arrival are read back.
    *
    * @param type one of {@link UPLOAD_HASH_TYPES}
    */
@@ -159,7 +183,10 @@ export class ChunkedUploads {
     return hash.digest()
   }
 
-  /** Joins chunks to a file, with the caller's own rights and the quota of its path, and removes the upload. */
+  /**
+   * Joins the chunks into a file and removes the upload. The write is checked against the caller's
+   * own permissions and the quota of the destination path.
+   */
   async complete(
     upload: UploadName,
     chunks: readonly UploadedChunk[],
@@ -176,12 +203,16 @@ export class ChunkedUploads {
       ...(version !== undefined && { expected: version }),
     }
     const joined = await this.#components.namespace.join(item, chunks, call)
-    // The file exists now, so the client mustn't get an error. An upload that stays here expires later.
+    // The file now exists, so a failed cleanup must not fail the request. A leftover upload expires
+    // later.
     await this.remove(upload, undefined, call).catch(() => {})
     return joined
   }
 
-  /** Removes one chunk, or the whole upload. Chunks don't become past versions. */
+  /**
+   * Deletes one chunk, or the whole upload if `chunk` is undefined. Deleted chunks are not kept in
+   * the version history.
+   */
   async remove(upload: UploadName, chunk: string | undefined, call: CallOptions): Promise<void> {
     await this.#find(upload, call)
     await removePart(this.#components, `${idOf(upload)}/${chunk ?? ''}`, unscoped(call))

@@ -1,9 +1,11 @@
 /**
- * Computes the sha256 of composed files in the background, so that a complete get can check them.
+ * Computes the SHA-256 of composed files in the background, so that a full download can be verified
+ * against it.
  *
- * A file that changes often would be read again and again. So it is read only after it has not
- * changed for a while; contents that were replaced meanwhile are skipped. So are those that are cold, also
- * in part: a hash is not worth a download, because the CID verifies the file too.
+ * To avoid rereading a frequently modified file over and over, a file is hashed only after it has
+ * been unchanged for a while, and versions that have been replaced in the meantime are skipped.
+ * Files that are fully or partly in cold storage are skipped too: the hash is not worth a download,
+ * because the CID also verifies the file.
  */
 
 import type { CID } from 'multiformats/cid'
@@ -23,13 +25,16 @@ import type { MetaDb } from '../../store/index.js'
 
 const REST_MS = 10 * 60 * 1000
 const RETRY_MS = 60 * 1000
-/** Users' requests come first. */
+/** Maximum fraction of time spent on hashing, so that user requests take priority. */
 const SHARE_OF_TIME = 0.25
-/** A file with more holes gets no hash. An empty disk image would otherwise cost many minutes after each change. */
+/**
+ * Maximum total size, in bytes, of the holes in a file that is hashed. Without this limit, an empty
+ * disk image would take many minutes to hash after every change.
+ */
 const HOLE_BYTES_MAX = 2 ** 30
-/** While a file is read, the hasher looks this often whether it has become cold. */
+/** Number of bytes to read between checks of whether the file has moved to cold storage. */
 const CHECK_EVERY_BYTES = 16 * 2 ** 20
-/** Length of the time in front of each key. */
+/** Length, in bytes, of the timestamp at the start of each queue key. */
 const TIME_BYTES = 8
 
 export interface ContentHasherComponents {
@@ -40,14 +45,20 @@ export interface ContentHasherComponents {
   log: Log
 }
 
-/** Its queue is in the node's database, so it survives a restart. {@link hashOf} reads the results. */
+/**
+ * Background worker that hashes composed files. Its queue is stored in the node's database, so it
+ * survives a restart. Use {@link hashOf} to read the results.
+ */
 export class ContentHasher extends WorkerPart implements Part {
   readonly serviceId = 'content-hasher'
   readonly #components: ContentHasherComponents
   readonly #restMs: number
-  /** Contents by the time at which they were added. */
+  /** The CIDs that are waiting to be hashed, ordered by the time at which they were added. */
   readonly #queue: ReturnType<typeof queueOf>
-  /** The key that was done last. A search from the front would walk over all deleted ones. */
+  /**
+   * The most recently processed key. Scans resume after it, because a scan from the start would
+   * have to skip over all the deleted keys.
+   */
   #after: Uint8Array | undefined
   protected readonly worker: PacedWorker
 
@@ -67,7 +78,10 @@ export class ContentHasher extends WorkerPart implements Part {
     })
   }
 
-  /** Call this before the content is committed, so that it is hashed even after a crash. */
+  /**
+   * Durably queues a file for hashing. Call this before committing the file, so that it is hashed
+   * even if the node crashes.
+   */
   async add(cid: CID): Promise<void> {
     const key = new Uint8Array(TIME_BYTES + cid.bytes.length)
     new DataView(key.buffer).setBigUint64(0, BigInt(Date.now()))
@@ -81,13 +95,14 @@ export class ContentHasher extends WorkerPart implements Part {
     const gt = this.#after
     const [key] = await this.#queue.keys({ ...(gt && { gt }), limit: 1 }).all()
     if (key === undefined) {
-      // An earlier key may have been added meanwhile.
+      // Rescan from the start, because a smaller key may have been added in the meantime.
       this.#after = undefined
       return gt && 0
     }
     const addedAt = Number(new DataView(key.buffer, key.byteOffset).getBigUint64(0))
     const leftMs = addedAt + this.#restMs - Date.now()
-    // More is left only if the clock was ahead when the content was added.
+    // The remaining time can exceed the full delay only if the clock was ahead when the file was
+    // queued.
     if (leftMs > 0 && leftMs <= this.#restMs) return leftMs
     const cid = cidOfBytes(key.slice(TIME_BYTES))
     const { metadata } = this.#components
@@ -112,7 +127,10 @@ export class ContentHasher extends WorkerPart implements Part {
     return (await this.#components.files.withLoader(cid, holes)) > HOLE_BYTES_MAX
   }
 
-  /** Undefined if the file becomes cold meanwhile. */
+  /**
+   * Reads a file and returns its SHA-256, or undefined if the file moves to cold storage during the
+   * read.
+   */
   async #hash(cid: CID, signal: AbortSignal): Promise<Digest | undefined> {
     const { files, hashes, metadata } = this.#components
     const hash = hashes.stream()
@@ -134,7 +152,10 @@ export class ContentHasher extends WorkerPart implements Part {
   }
 }
 
-/** The field with the hash of a file for its `put`. A composed file has none in its manifest, so it is hashed later. */
+/**
+ * Returns the `sha256` field for a file's `put` command. A composed file has no hash in its
+ * manifest, so it is queued for background hashing and the result is empty.
+ */
 export async function knownHash(
   hasher: Pick<ContentHasher, 'add'>,
   cid: CID,
@@ -146,7 +167,10 @@ export async function knownHash(
   return {}
 }
 
-/** The SHA-256 of all bytes of a composed file (32 bytes). Undefined until a node has computed it. */
+/**
+ * Returns the SHA-256 (32 bytes) of a composed file's data, or undefined if no node has computed it
+ * yet.
+ */
 export function hashOf(view: View, cid: CID): Digest | undefined {
   const content = contentOf(view, cid.bytes)
   return content && 'sha256' in content ? content.sha256 : undefined

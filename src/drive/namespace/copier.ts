@@ -1,4 +1,7 @@
-/** Copies files and folders within the namespace. The contents are shared, so no bytes are copied. */
+/**
+ * Copies files and folders within the namespace. A copy shares its chunks with the original, so no
+ * data is duplicated.
+ */
 import { type AbortOptions, DpsError } from '../../base/index.js'
 import {
   type CallerOptions,
@@ -18,11 +21,16 @@ import {
 import { destinationOf } from './paths.js'
 
 export interface CopyOptions extends AbortOptions, CallerOptions {
-  /** True if `to` is the new name itself. Otherwise, an existing directory at `to` gets the copy. */
+  /**
+   * If true, `to` is the exact path of the copy. Otherwise, if `to` is an existing directory, the
+   * copy is created inside it.
+   */
   exactly?: boolean
-  /** The version of the file that is replaced; 0: nothing may be there. */
+  /**
+   * Version that the file being replaced must have; 0 means that the destination must not exist.
+   */
   versionTo?: number
-  /** The version that the source must have when the copy begins. */
+  /** Version that the source must have when the copy starts. */
   versionFrom?: number
 }
 
@@ -34,7 +42,10 @@ export interface CopiedPath {
   directories: number
 }
 
-/** Copies an entry. If a folder fails in the middle, the entries that were copied until then stay. */
+/**
+ * Copies a file, link or folder, recursively. Copying a folder is not atomic: if it fails partway,
+ * the entries that were already copied remain.
+ */
 export async function copyPath(
   metadata: StateClient,
   from: string,
@@ -64,7 +75,10 @@ export async function copyPath(
   const count = ({ kind }: EntryInfo) => counts[kind === 'directory' ? 'directories' : 'files']++
   count(source)
 
-  /** Copies the entries of a folder. Returns its folders, which are still empty. */
+  /**
+   * Copies the direct children of a folder, and returns its subfolders paired with their copies,
+   * which are still empty.
+   */
   const copyEntries = async ([from, to]: [DirectoryId, DirectoryId]) => {
     const folders: [from: DirectoryId, to: DirectoryId][] = []
     for await (const page of pagesOf(view, from, options)) {
@@ -86,7 +100,8 @@ export async function copyPath(
   }
 
   if (source.directoryId !== undefined && top.directoryId !== undefined) {
-    // Not with `walkEntries`: a folder can only be copied into after its copy was made.
+    // `walkEntries` can't be used here, because a folder's copy must exist before anything is
+    // copied into it.
     const todo: [DirectoryId, DirectoryId][] = [[source.directoryId, top.directoryId]]
     for (let next = todo.pop(); next !== undefined; next = todo.pop()) {
       todo.push(...(await copyEntries(next)))

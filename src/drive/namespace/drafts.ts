@@ -1,9 +1,23 @@
 /**
- * Drafts keep the progress of long uploads by sync and `put`.
+ * Drafts preserve the progress of long uploads by sync and `put`, so that a retry does not have to
+ * resend the chunks that have already arrived.
  *
- * A draft is a part folder whose parts list the chunks that have arrived. It knows nothing about the file: its sender
- * cuts the file again for each attempt, and names those chunks of the draft whose digests it finds. So a file can't
- * become a mix of two versions, and a draft may be dropped at any time. See docs/decisions/0135-drafts.md.
+ * A draft is a part folder (see `part-folders.ts`) whose parts list the received chunks. Its ID is
+ * a hash of the caller, the destination path and a name chosen by the sender. {@link Drafts} looks
+ * up a draft and runs one attempt at a time for it on this node. {@link DraftWriter} commits
+ * incoming chunks as parts, which later become the segments of the file.
+ *
+ * A draft is only a cache of chunks and records nothing about the file itself. On every attempt,
+ * the sender chunks the file again and refers to those chunks of the draft whose digests match. As
+ * a result, the file can never become a mix of two versions, and a draft can be discarded at any
+ * time.
+ *
+ * A draft is bounded by twice the declared file size, by a maximum number of parts, and by the
+ * quotas of the destination. Chunks beyond those bounds bypass the draft and go directly to the
+ * write that commits the file. A draft is deleted once its file is committed, and otherwise expires
+ * after about a week without progress.
+ *
+ * See docs/decisions/0135-drafts.md.
  */
 import { setMaxListeners } from 'node:events'
 import type { CID } from 'multiformats/cid'
@@ -65,13 +79,22 @@ import {
 import { folderOfPlace } from './quotas.js'
 
 const MIB = 1024 * 1024
-/** Fewer new bytes wait in memory, and need no folder if the upload ends without a cut. */
+/**
+ * Maximum number of new bytes to buffer in memory before a draft is created. An upload that stays
+ * below this size and is not interrupted needs no part folder.
+ */
 const WAITING_BYTES_MAX = 2 * MIB
-/** On a slow line, progress is saved after this time, in small parts. */
+/**
+ * Time after which progress is saved in small parts, so that an upload over a slow connection also
+ * makes durable progress.
+ */
 const SAVE_MS = 10_000
-/** Limits the memory for the list of a draft. */
+/** Maximum number of parts in a draft. It bounds the memory needed to list them. */
 const PARTS_MAX = 100_000
-/** A file with more than two parts up to this size doesn't keep them as segments. */
+/**
+ * Size up to which a part counts as tiny. If a file has more than two tiny parts, they are not
+ * reused as its segments.
+ */
 const TINY_BYTES = MIB
 const TTL_MS = 7 * DAY_MS
 
@@ -79,32 +102,48 @@ export interface DraftsComponents extends PartFolderComponents {
   writes: Pick<Writes, 'begin' | 'loader' | 'isIntact' | 'copiesOnline'>
   store: Pick<ChunkStore, 'put'>
   running: RunningOperations
-  /** The cluster's time. @default this machine's */
+  /**
+   * Source of the cluster's wall-clock time.
+   *
+   * @default the local clock
+   */
   clock?: WallClock
 }
 
-/** Equal names of different callers are different drafts. */
+/**
+ * Identifies a draft. Names are scoped to the caller, so two callers can use the same name without
+ * conflict.
+ */
 export interface DraftName {
   path: string
-  /** Tells the senders of one caller apart. */
+  /** Distinguishes between several senders that authenticate as the same caller. */
   name: string
-  /** A file that the caller may read. Its chunks count as kept too, because an earlier attempt may have put it. */
+  /**
+   * An existing file that the caller is allowed to read. Its chunks also count as already stored,
+   * because an earlier attempt may have committed it.
+   */
   file?: CID | undefined
 }
 
 export interface DraftInit {
   view: View
-  /** Where the file will be. */
+  /** The destination of the file. */
   place: Place
   /** The write that commits the file. */
   write: Write
-  /** The announced size of the file. It bounds the draft. */
+  /** The size of the file as declared by the sender. It limits how large the draft can grow. */
   sizeBytes: number
-  /** Undefined: no progress is kept. `token` is that of {@link Drafts.list}. Without it, all chunks are used. */
+  /**
+   * The draft to use, or undefined to save no progress. `token` is the value returned by
+   * {@link Drafts.list}; if it is omitted, all of the draft's chunks are used.
+   */
   draft: (DraftName & { token?: string | undefined }) | undefined
-  /** True if the sender is this node. Its parts are full extents. */
+  /** True if the sender is this node, in which case each part fills a whole extent. */
   isLocal?: boolean
-  /** Chunks of the draft that it refuses are not used. */
+  /**
+   * Accounts for the memory of the chunk list. Chunks of the draft that exceed its limit are not
+   * reused.
+   */
   count?: CountChunks
   signal: AbortSignal
 }
@@ -112,15 +151,18 @@ export interface DraftInit {
 export interface KeptChunk {
   digest: Digest
   sizeBytes: number
-  /** In its source. */
+  /** Byte offset of the chunk within `source`. */
   offset: number
   source: CID
 }
 
-/** What the cluster has of a draft. */
+/** The stored state of a draft. */
 interface Found {
   folder: ReturnType<typeof findPartFolder>
-  /** Also those that can't be read now. Each name begins with the offset in the file at which the part began. */
+  /**
+   * All parts, including those that are currently unreadable. Each name starts with the file offset
+   * at which the part began.
+   */
   parts: (WholeFile & { name: string })[]
   chunks: KeptChunk[]
   token: string
@@ -128,6 +170,10 @@ interface Found {
 
 const NOTHING: Found = { folder: undefined, parts: [], chunks: [], token: '' }
 
+/**
+ * Looks up drafts and runs upload attempts that use them. On each node, a new request for a draft
+ * interrupts the previous one.
+ */
 export class Drafts {
   readonly #components: DraftsComponents
   readonly #requests = new LatestRequests()
@@ -137,10 +183,11 @@ export class Drafts {
   }
 
   /**
-   * Returns the chunks that need not be sent again. Ends a request that still runs for this draft on this node, and
-   * waits until it has saved its chunks.
+   * Returns the chunks that do not need to be sent again. If another request for this draft is
+   * still running on this node, cancels it and waits until it has saved its chunks.
    *
-   * @returns `token`: identifies this list. Empty if there are no chunks
+   * @returns the chunks and a `token` that identifies this list. The token is empty if there are no
+   *   chunks
    * @throws UNAVAILABLE without a quorum
    */
   list(
@@ -152,10 +199,12 @@ export class Drafts {
   }
 
   /**
-   * Runs `work`, which stores the file through the draft and commits it. Then removes the draft. If `work` fails, the
-   * chunks until then are saved, unless the cluster has no room for them.
+   * Runs `work`, which stores the file through the draft and commits it, and then deletes the
+   * draft. If `work` fails, the chunks received so far are saved, unless the cluster is out of
+   * space.
    *
-   * @param work its signal also aborts, with ABORTED, when the upload continues on another connection
+   * @param work receives a signal that also aborts, with ABORTED, when the upload is resumed on
+   *   another connection
    * @throws UNAVAILABLE (CONTENT_GONE) if the draft has changed since it was listed
    */
   using<T>(
@@ -167,7 +216,7 @@ export class Drafts {
     const id = idOf(name, write.caller)
     return this.#requests.run(id, async (interrupt) => {
       const signal = AbortSignal.any([given, interrupt])
-      // Many chunks wait for their hashes at once.
+      // Many chunks wait for their hashes concurrently, and each adds a listener.
       setMaxListeners(0, signal)
       const found = await this.#find(id, name.file, { ...init, signal })
       const { token = found.token } = name
@@ -208,7 +257,7 @@ export class Drafts {
     const chunks: KeptChunk[] = []
     for (const source of [...(file ? [file] : []), ...parts.map(({ cid }) => cid)]) {
       const isIntact = await writes.isIntact(view, source)
-      // A file that may be damaged is sent again, which repairs it.
+      // A file that may be corrupt is not reused. Sending it again repairs it.
       if (!isIntact && (source === file || writes.copiesOnline(view, source) === 0)) continue
       const load = writes.loader(source, signal)
       const before = chunks.length
@@ -216,13 +265,15 @@ export class Drafts {
         const all = fileChunks(source, load, { signal })
         for await (const { digest, sizeBytes, offset } of all) {
           count?.(chunks.length + 1)
-          // Its holders have lost something, so only reading tells whether they have this chunk.
+          // The holders have lost some data, so the only way to know whether they have this chunk
+          // is to read it.
           if (!isIntact) await load(cidOf('chunk', digest), { offset })
           chunks.push({ digest, sizeBytes, offset, source })
         }
       } catch {
         signal?.throwIfAborted()
-        // Each further part might take as long to fail. Their bytes are sent again.
+        // Stop here, because each remaining part could take just as long to fail. The sender
+        // resends their data.
         chunks.length = before
         break
       }
@@ -237,47 +288,51 @@ interface OpenPart {
   file: FileWriter
   chunks: Pick<KeptChunk, 'digest' | 'sizeBytes'>[]
   sizeBytes: number
-  /** In the file. */
+  /** Byte offset in the file at which this part starts. */
   offset: number
   beganAtMs: number
 }
 
-/** The write that commits the parts, and what may still be added to them. */
+/** The write that commits the parts, and the remaining budget of bytes and parts. */
 interface Saving {
   write: Write
-  /** Resolves when the folder exists. */
+  /** Resolves once the part folder exists. */
   folder: Promise<unknown>
   leftBytes: number
   leftParts: number
 }
 
 /**
- * Receives the chunks of one attempt. They become parts as far as there is room for that. The others go to the write of
- * the file, so the drafts that are there already never make a quota refuse a file.
+ * Receives the chunks of one upload attempt. Chunks are saved as parts for as long as the draft has
+ * capacity. The rest go directly to the file's own write, so that existing drafts never cause a
+ * quota to reject a file.
  */
 export class DraftWriter implements ChunkSink {
   readonly #components: DraftsComponents
   readonly #init: DraftInit
   readonly #id: string
   readonly #found: Found
-  /** The chunks of earlier attempts, and those of this one's parts (without a value), by the keys of their digests. */
+  /**
+   * All chunks seen so far, by digest key. Chunks from earlier attempts map to their location, and
+   * chunks from this attempt map to undefined.
+   */
   readonly #known: Map<string, KeptChunk | undefined>
-  /** The earlier parts that this attempt has used, by their CIDs. */
+  /** The parts from earlier attempts that this attempt has reused, by CID. */
   readonly #used = new Map<string, CID>()
   readonly #saved: WholeFile[] = []
-  /** The committed part of each chunk, by the key of its digest. */
+  /** The location of each chunk within the parts that this attempt has committed, by digest key. */
   readonly #places = new Map<string, KeptChunk>()
   #waiting: NewChunk[] = []
   #waitingBytes = 0
   #waitingSinceMs = 0
   #saving: Promise<Saving> | undefined
   #part: OpenPart | undefined
-  /** Resolves when all full parts are committed. */
+  /** Resolves once all closed parts have been committed. */
   #committed: Promise<unknown> = Promise.resolve()
   #direct: FileWriter | undefined
   readonly #manifests: NewChunk[] = []
   #newBytes = 0
-  /** How far the attempt has come in the file. */
+  /** The byte offset in the file that this attempt has reached. */
   #offset = 0
 
   constructor(components: DraftsComponents, init: DraftInit, id: string, found: Found) {
@@ -288,12 +343,20 @@ export class DraftWriter implements ChunkSink {
     this.#known = new Map(found.chunks.map((chunk) => [digestKey(chunk.digest), chunk]))
   }
 
-  /** Whether an earlier attempt has failed. The next failure should then cost little. */
+  /**
+   * Whether this upload resumes a failed attempt. If so, it uses smaller parts, so that another
+   * failure loses little progress.
+   */
   get isResumed(): boolean {
     return this.#found.folder !== undefined
   }
 
-  /** Returns a chunk of {@link Drafts.list} that the file needs. @throws INVALID_ARGUMENT */
+  /**
+   * Returns the chunk at `index` in the result of {@link Drafts.list}, and marks it as used by the
+   * file.
+   *
+   * @throws INVALID_ARGUMENT if the index is out of range
+   */
   use(index: number): KeptChunk {
     const chunk = this.#found.chunks[index]
     if (chunk === undefined)
@@ -302,12 +365,15 @@ export class DraftWriter implements ChunkSink {
     return chunk
   }
 
-  /** Says that the next bytes of the file are stored already. */
+  /** Advances the file offset past bytes that are already stored. */
   skip(sizeBytes: number): void {
     this.#offset += sizeBytes
   }
 
-  /** Takes the next chunks of the file, or its manifests. Resolves when the caller may reuse the bytes. Calls may overlap. */
+  /**
+   * Adds the next chunks or manifests of the file. Resolves once the caller may reuse their
+   * buffers. Calls may overlap.
+   */
   async add(blocks: readonly NewChunk[]): Promise<void> {
     const offset = this.#offset - this.#waitingBytes
     const chunks = blocks.filter((block) => this.#isNew(block))
@@ -360,7 +426,7 @@ export class DraftWriter implements ChunkSink {
     for (const chunk of chunks) {
       const { digest, bytes } = chunk
       if (this.#part !== undefined && this.#isFull(this.#part, bytes.length)) {
-        // One part is committed while the next one arrives.
+        // Commit one part while the next one is being received.
         adding.push(this.#part.file.add(next), this.#committed)
         next = []
         this.#commitPart(saving)
@@ -385,7 +451,11 @@ export class DraftWriter implements ChunkSink {
       if (result.status === 'rejected') throw result.reason
   }
 
-  /** Parts become the segments of the file, so they are large until an attempt has failed. A crash loses the open one. */
+  /**
+   * Checks whether a part must be closed before `moreBytes` are added. Parts become the file's
+   * segments, so they are kept large unless an attempt has failed or the upload is slow. A crash
+   * loses the part that is still open.
+   */
   #isFull({ sizeBytes, beganAtMs }: OpenPart, moreBytes: number): boolean {
     const share = (parts: number, bytesMin: number) =>
       Math.min(EXTENT_BYTES, Math.max(bytesMin, this.#init.sizeBytes / parts))
@@ -398,7 +468,7 @@ export class DraftWriter implements ChunkSink {
     const { metadata, writes, running, clock = systemClock } = this.#components
     const { view, place: file, sizeBytes, write: ofFile } = this.#init
     const { folder: found, parts } = this.#found
-    // What has arrived is saved also when the client has gone.
+    // Use the node's signal, so that received data is saved even after the client has disconnected.
     const call = { caller: unscoped({ caller: ofFile.caller }).caller, signal: running.signal }
     const policy = policyOfParts(view, file, ofFile.wanted.policy)
     const write = await writes.begin({ wanted: copiesOfPut(view, policy), ...call })
@@ -418,7 +488,11 @@ export class DraftWriter implements ChunkSink {
     return { write, folder, leftBytes, leftParts: PARTS_MAX - parts.length }
   }
 
-  /** @param whole the file itself, if the part has all of its chunks */
+  /**
+   * Closes the open part and starts committing it in the background.
+   *
+   * @param whole the complete file, if this part contains all of its chunks
+   */
   #commitPart(saving: Saving, whole?: WholeFile): void {
     const { file, chunks, offset } = this.#part!
     const { write } = saving
@@ -455,7 +529,7 @@ export class DraftWriter implements ChunkSink {
     this.#committed.catch(() => {})
   }
 
-  /** Commits the chunks that are in no part yet. */
+  /** Commits the chunks that do not belong to a committed part yet. */
   async #commitRest(whole?: WholeFile): Promise<void> {
     const offset = this.#offset - this.#waitingBytes
     if (this.#waiting.length > 0) await this.#store(this.#takeWaiting(), offset)
@@ -464,16 +538,20 @@ export class DraftWriter implements ChunkSink {
     await this.#committed
   }
 
-  /** Commits all chunks, and returns where each one can be read. Undefined for one that had no room in a part. */
+  /**
+   * Commits all pending chunks and returns a function that looks up where a chunk can be read. The
+   * function returns undefined for a chunk that did not fit into the draft.
+   */
   async locate(): Promise<(digest: Digest) => KeptChunk | undefined> {
     await this.#commitRest()
     return (digest) => this.#known.get(digestKey(digest)) ?? this.#places.get(digestKey(digest))
   }
 
   /**
-   * Ends the file. Call it when all of its chunks and manifests were added or used.
+   * Finishes writing the file. Call this after all of its chunks and manifests have been added or
+   * reused.
    *
-   * @param base the version that is replaced, if the file shares chunks with it
+   * @param base the version being replaced, if the new file shares chunks with it
    */
   async finish(cid: CID, sizeBytes: number, base?: CID): Promise<WrittenFile> {
     const { metadata, store } = this.#components
@@ -486,15 +564,16 @@ export class DraftWriter implements ChunkSink {
         return await this.#directFile.finish(cid, sizeBytes)
       }
     }
-    // A locked history would keep a public file private if it was a part.
+    // A public file must not itself be stored as a part, because parts are private and a locked
+    // history would then keep the file private.
     const isOnePart = isAllNew && !this.#direct && this.#part?.offset === 0 && !write.wanted.isWhole
     await this.#commitRest(isOnePart ? { cid, sizeBytes } : undefined)
     await store.put(this.#manifests, { lease: write.lease, signal })
-    // So that this node's replica has the parts.
+    // Wait until the local replica includes the parts.
     if (this.#saved.length > 0) await metadata.read({ signal })
     const parts = [...this.#found.parts, ...this.#saved]
     const tiny = new Set(parts.filter((p) => p.sizeBytes <= TINY_BYTES).map((p) => `${p.cid}`))
-    // A small file is stored by itself, as after every other write.
+    // A small file is stored on its own instead of sharing the parts, as with any other write.
     const without = ({ fileId }: { fileId: Uint8Array }) =>
       sizeBytes <= SMALL_BYTES || (tiny.size > 2 && tiny.has(`${cidOfBytes(fileId)}`))
     const own = [...this.#used.values(), ...this.#saved.map((part) => part.cid)]
@@ -505,7 +584,10 @@ export class DraftWriter implements ChunkSink {
     return { ...written, newBytes: written.newBytes + this.#newBytes }
   }
 
-  /** Ends an attempt that has failed. Removes the earlier parts that it has passed without using them. Never rejects. */
+  /**
+   * Saves the progress of a failed attempt. Deletes parts from earlier attempts that this attempt
+   * has moved past without using. Never rejects.
+   */
   async save(): Promise<void> {
     await this.#commitRest().catch(() => {})
     await this.#endSaving()
@@ -517,11 +599,11 @@ export class DraftWriter implements ChunkSink {
           await this.#remove(`${this.#id}/${name}`)
       }
     } catch {
-      // They expire with the folder.
+      // Parts that could not be deleted expire with the folder.
     }
   }
 
-  /** Removes the draft. Never rejects: a draft that stays expires later. */
+  /** Deletes the draft. Never rejects, because a leftover draft expires later. */
   async drop(): Promise<void> {
     const exists = this.#saving !== undefined || this.#found.folder !== undefined
     await this.#endSaving()
@@ -540,7 +622,10 @@ export class DraftWriter implements ChunkSink {
   }
 }
 
-/** The version tells a user from a removed one with the same name. */
+/**
+ * Derives the folder ID of a draft. It includes the caller's version, which distinguishes a user
+ * from a deleted user with the same name.
+ */
 function idOf({ path, name }: DraftName, caller: Caller | undefined): string {
   const sender = `${caller?.kind} ${caller?.version} ${caller?.id}`
   return hashedId(sender, plainPath(path), name) + DRAFT_SUFFIX

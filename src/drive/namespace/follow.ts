@@ -1,4 +1,7 @@
-/** The change feed for readers outside of the node, whose positions can outlive a restore of the cluster. */
+/**
+ * The change feed for clients outside the node, whose saved positions can outlive a restore of the
+ * cluster.
+ */
 import {
   type Change,
   type ChangeFeed,
@@ -14,7 +17,10 @@ import {
 import type { CallOptions } from '../../read/index.js'
 
 export interface FollowOptions extends CallOptions, ScopeOptions {
-  /** The position of the last page that the reader has handled. Without it, the first page is a reset. */
+  /**
+   * Position of the last page that the client has processed. If it is omitted, the first page is a
+   * reset.
+   */
   since?: FeedPosition | undefined
 }
 
@@ -23,20 +29,26 @@ interface FollowComponents {
   metadata: Pick<MetadataClient, 'read'>
 }
 
-/** No state has passed this epoch, so a reader that returns with it gets a reset. */
+/** An epoch that no state has ever had, so a client that resumes from it gets a reset. */
 const UNKNOWN_EPOCH = '0'
 
+/**
+ * Yields pages of namespace changes after `since` until the signal aborts. If `since` is not part
+ * of the cluster's history, for example after a rollback, the first page is a reset.
+ */
 export async function* followChanges(
   { feed, metadata }: FollowComponents,
   { since, signal, onStale, scope }: FollowOptions,
 ): AsyncGenerator<FeedPage> {
   const needsState = since !== undefined || onStale === undefined
-  // The stream continues without a gap when the quorum is back, so it isn't marked as stale.
+  // The stream is not marked as stale, because it continues without a gap once the quorum is
+  // restored.
   const view = needsState && (await metadata.read({ signal, onStale: onStale && (() => {}) }))
   const start = view && since && isInPast(view, since) && { since }
   const seen = scope && { seenAs: (change: Change) => changeInScope(scope, change) }
   for await (const page of feed.read({ ...start, ...seen, signal })) {
-    // The stream outlasts a replacement of the replica, during which there is no state.
+    // The stream stays open while the replica is being replaced, and no state is available during
+    // that time.
     const epoch = await metadata
       .read({ stale: true })
       .then((state) => epochPosition(state).epoch)
@@ -45,7 +57,10 @@ export async function* followChanges(
   }
 }
 
-/** A cluster that was set back to a backup uses log indexes again. Only the epoch tells them apart. */
+/**
+ * Checks whether a feed position is part of the cluster's history. A cluster that was rolled back
+ * to a backup reuses log indexes, so only the epoch can tell such positions apart.
+ */
 function isInPast(view: View, { index, epoch }: FeedPosition): boolean {
   return epoch ? hasPassedIndexAndEpoch(view, { index, epoch }) : index <= view.appliedIndex
 }

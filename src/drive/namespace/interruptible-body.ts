@@ -1,16 +1,25 @@
 import { DpsError, withDeadline } from '../../base/index.js'
 
-/** A request without any new byte for this long is ended. If its client still exists, it continues with another one. */
+/**
+ * Idle timeout after which a request that delivers no new data is closed. If the client is still
+ * there, it resumes with a new request.
+ */
 export const SILENCE_MS = 60_000
 
-/** The bytes of one request, in parts. If the request breaks off, they end without an error, so that all are stored. */
+/**
+ * Splits the body of one request into parts. If the request is interrupted, the stream ends without
+ * an error, so that all data received so far can be stored.
+ */
 export class InterruptibleBody {
-  /** The error that ended the request early. */
+  /** The error that interrupted the request, if any. */
   failure: { error: unknown } | undefined
   readonly #source: AsyncIterator<Uint8Array>
   readonly #signal: AbortSignal
   #leftBytes: number
-  /** Has arrived, and is in no part yet. Undefined after the end. */
+  /**
+   * Data that has been received but not yet handed out in a part. Undefined once the body has
+   * ended.
+   */
   #piece: Uint8Array | undefined = new Uint8Array(0)
 
   constructor(source: AsyncIterable<Uint8Array>, bytesMax: number, signal: AbortSignal) {
@@ -19,7 +28,10 @@ export class InterruptibleBody {
     this.#signal = signal
   }
 
-  /** Waits for the next byte. */
+  /**
+   * Waits until more data is available and returns true, or returns false if the body has ended or
+   * failed.
+   */
   async hasMore(): Promise<boolean> {
     try {
       while (this.#piece?.length === 0) this.#piece = await this.#next()
@@ -30,7 +42,7 @@ export class InterruptibleBody {
     return this.#piece !== undefined
   }
 
-  /** The next part. It is shorter than `bytesMax` only at the end. */
+  /** Yields the data of the next part. Only the last part can be shorter than `bytesMax`. */
   async *take(bytesMax: number): AsyncGenerator<Uint8Array> {
     for (let left = bytesMax; left > 0 && (await this.hasMore()); ) {
       const piece = this.#piece!.subarray(0, left)

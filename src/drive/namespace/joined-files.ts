@@ -1,4 +1,4 @@
-/** Makes one file of several that the cluster has. It shares their extents, so no bytes are copied. */
+/** Joins several stored files into one. The new file shares their extents, so no data is copied. */
 
 import { DpsError, nowNs, toDpsError, type WallClock } from '../../base/index.js'
 import {
@@ -36,7 +36,11 @@ export interface JoinFilesComponents {
   store: Pick<ChunkStore, 'put' | 'get'>
   hashes: HashPool
   hasher: Pick<ContentHasher, 'add'>
-  /** The cluster's time, for the times of new files. @default this machine's */
+  /**
+   * Source of the cluster's wall-clock time, used for the timestamps of new files.
+   *
+   * @default the local clock
+   */
   clock?: WallClock
 }
 
@@ -44,14 +48,23 @@ export type JoinedItem = Pick<PutItem, 'place' | 'parents' | 'expected'> & {
   /** An encoded `ObjectDetails`. */
   details?: Uint8Array
   attributes?: Partial<PutItem['attributes']>
-  /** Of all bytes, if the caller has computed it. */
+  /** SHA-256 of the whole file, if the caller has computed it. */
   sha256?: Uint8Array | undefined
   sha1?: Uint8Array | undefined
-  /** Gives the file the CID of a put. Needs `sha256`, and files whose chunks together are the default ones. */
+  /**
+   * Gives the file the same CID that a regular put would produce. Requires `sha256`, and the chunks
+   * of the source files must together match the default chunking.
+   */
   isOrdinary?: boolean
-  /** Takes only these bytes of the only file. The chunks in which they begin and end are read. */
+  /**
+   * Uses only this byte range of a single source file. The chunks that contain the start and end of
+   * the range have to be read.
+   */
   range?: { offset: number; length: number }
-  /** If the entry has this content and a later version than this, it stays as it is: an earlier attempt has put it. */
+  /**
+   * Makes a retry idempotent. If the entry already has the resulting CID and a version later than
+   * this one, an earlier attempt has written it and it is left unchanged.
+   */
   repeatedSince?: number
   /** @default 'default' */
   policy?: string
@@ -62,9 +75,11 @@ export interface JoinedFile extends Pick<Committed, 'version' | 'path'> {
 }
 
 /**
- * @param files as {@link concatenate} takes them
- * @throws ABORTED or ALREADY_EXISTS if the entry has another version than expected; UNAVAILABLE (CONTENT_GONE)
- * if one of the files is gone
+ * Concatenates stored files and commits the result at `item.place`.
+ *
+ * @param files the source files, in the form that {@link concatenate} expects
+ * @throws ABORTED or ALREADY_EXISTS if the entry is not at the expected version; UNAVAILABLE
+ *   (CONTENT_GONE) if one of the source files no longer exists
  */
 export async function joinFiles(
   components: JoinFilesComponents,
@@ -107,7 +122,7 @@ async function join(
     const isWhole = files.length === 1 && range === undefined
     for (const { cid } of isWhole ? [] : files.filter((file) => range || !isLeaf(file)))
       await keepManifests(components, cid, { load: write.loader(cid), lease, signal })
-    // Of the other files, only the roots are loaded.
+    // For the remaining files, only the root manifests are loaded.
     const load = (root: WholeFile['cid']) => write.loader(root)(root)
     const store = composeStoreOf(components, { lease, load, signal })
     const { cid, sizeBytes } = await (range

@@ -1,10 +1,16 @@
 import type { AbortOptions } from '../../base/index.js'
 import { type DirectoryId, listEntries, type View } from '../../metadata/index.js'
 
-/** The state is sealed before this many entries are removed at once. */
+/**
+ * Number of entries at which a folder counts as large. The state is sealed before a large folder is
+ * removed.
+ */
 const LARGE_ENTRIES = 1000
 
-/** Whether so much is below a folder that its removal should be preceded by a new block. */
+/**
+ * Checks whether a folder contains so many entries, counted recursively, that a history block
+ * should be sealed before it is removed.
+ */
 export async function isLargeFolder(
   view: View,
   folder: DirectoryId | undefined,

@@ -1,4 +1,7 @@
-/** Gives a published file or folder a path. Bytes that are stored here are not copied. */
+/**
+ * Adds a published file or folder to the namespace, given its CID. Data that is already stored
+ * locally is not copied.
+ */
 
 import type { CID } from 'multiformats/cid'
 import { forEachConcurrently, nowNs, toDpsError, type WallClock } from '../../base/index.js'
@@ -25,9 +28,12 @@ import {
 import { type ContentHasher, knownHash } from './content-hasher.js'
 import { destinationOf } from './paths.js'
 
-/** Each of them mostly waits for its holders. */
+/**
+ * Number of files to write concurrently. Each write spends most of its time waiting for the
+ * holders.
+ */
 const FILES_AT_ONCE = 16
-/** Files of one folder that are sent before the next ones are listed. */
+/** Number of files in a folder to send before listing the next batch. */
 const PAGE_FILES = 512
 
 export interface NameContentComponents {
@@ -35,7 +41,11 @@ export interface NameContentComponents {
   metadata: StateReader
   files: Pick<FilesService, 'complete'>
   hasher: Pick<ContentHasher, 'add'>
-  /** The cluster's time, for the times of new files. @default this machine's */
+  /**
+   * Source of the cluster's wall-clock time, used for the timestamps of new files.
+   *
+   * @default the local clock
+   */
   clock?: WallClock
 }
 
@@ -43,15 +53,17 @@ export interface NamedContent {
   path: string
   files: number
   directories: number
-  /** Entries whose names or targets are not UTF-8. */
+  /**
+   * Number of entries that were skipped because their names or link targets are not valid UTF-8.
+   */
   leftOut: number
 }
 
 export interface NameContentOptions extends CallerOptions {
   policy?: string
-  /** The new entry expires after this time. */
+  /** Time to live of the new entry, in milliseconds. */
   ttlMs?: number
-  /** The version that the replaced entry must have; 0: nothing may be there. */
+  /** Version that the entry being replaced must have; 0 means that the path must not exist. */
   version?: number
   signal: AbortSignal
 }
@@ -59,11 +71,12 @@ export interface NameContentOptions extends CallerOptions {
 type FileAt = [cid: CID, sizeBytes: number, place: Place]
 
 /**
- * Fetches what is missing here, sends the files to their holders, and commits many of them at once. If it fails in the
- * middle of a folder, the files until then stay. A file that the cluster had, and has dropped before its commit, is sent
- * after all.
+ * Stores the file or folder with the given CID at `path`. Fetches any data that is missing locally,
+ * sends the files to their holders, and commits them in batches. If this fails partway through a
+ * folder, the files committed so far remain. If the cluster already had a file but drops it before
+ * the commit, the file is sent in a retry.
  *
- * @throws NOT_FOUND if no peer has the content
+ * @throws NOT_FOUND if no peer has the CID
  */
 export async function nameContent(
   components: NameContentComponents,
@@ -93,7 +106,8 @@ export async function nameContent(
         gone.files.push([file.cid, content.sizeBytes, place])
       } else refusal ??= { error }
     })
-    // Nothing may go into a folder that was refused.
+    // Wait for the outcome, because nothing must be written into a folder whose creation was
+    // rejected.
     if (expected !== undefined && file === undefined) await outcome
   }
   const addFiles = (all: FileAt[]) =>

@@ -1,4 +1,23 @@
-/** The namespace, which the API calls: maps paths to contents. */
+/**
+ * The namespace service maps paths to files, folders and symbolic links. It is the path-based
+ * interface through which the APIs and protocol gateways use the drive.
+ *
+ * The tree itself lives in the replicated state, and this class keeps no copy of it. A read takes a
+ * view of that state: linearizable by default, the local replica with `stale`, or a sealed history
+ * block with `at`. A change is a command that the state machine validates and applies. Version
+ * conditions are part of the command, so they hold even if several nodes write concurrently.
+ *
+ * File data takes a separate path. A put first stores the chunks on their holders through a write,
+ * and only then commits the entry, so the entry of a partly written file is never visible. All puts
+ * share one slab pool, which bounds their memory use. Copies and moves change only metadata.
+ *
+ * The class is mostly a facade. Puts, sync, the various upload protocols, version history and stars
+ * each have their own file in this folder, and are wired together here so that they share the slab
+ * pool and can be cancelled together by `stop`.
+ *
+ * For callers that are restricted to a scope, reads hide entries outside of that scope, and omit
+ * the holders of files, which could reveal what other users have stored.
+ */
 
 import type { CID } from 'multiformats/cid'
 import {
@@ -92,13 +111,23 @@ import type {
 } from './types.js'
 import { type UploadDraft, Uploads } from './uploads.js'
 
-/** Number of slabs (4 MiB each) for puts. They limit the memory, however many puts run. */
+/**
+ * Number of slabs (4 MiB each) shared by all puts. They bound memory use regardless of how many
+ * puts are running.
+ */
 const SLABS = 8
-/** Number of folders whose sizes are added up at the same time. Each of them mostly waits for the disk. */
+/**
+ * Number of folder sizes to compute concurrently. Each computation spends most of its time waiting
+ * for the disk.
+ */
 const FOLDERS_AT_ONCE = 8
 
 export interface NamespaceComponents {
-  /** The cluster's time, for the times of new files. @default this machine's */
+  /**
+   * Source of the cluster's wall-clock time, used for the timestamps of new files.
+   *
+   * @default the local clock
+   */
   clock?: WallClock
   metadata: Pick<MetadataClient, 'execute' | 'read' | 'status'>
   writes: Pick<Writes, 'begin' | 'commitSmall' | 'nodes' | 'loader' | 'isIntact' | 'copiesOnline'>
@@ -110,37 +139,40 @@ export interface NamespaceComponents {
   feed: Pick<ChangeFeed, 'read'>
   history: Pick<History, 'stateAt' | 'sealBefore'>
   hashes: HashPool
-  /** Peer id of this node. */
+  /** Peer ID of this node. */
   peerId: string
 }
 
 /**
- * Files and folders by path. A path begins with a slash, like `/photos/a.jpg`. Symlinks are not followed.
+ * Reads and modifies files and folders by path. Paths start with a slash, as in `/photos/a.jpg`.
+ * Symbolic links are not followed.
  *
- * Common errors: INVALID_ARGUMENT for a malformed path, NOT_FOUND if an entry or its folder is missing, and
- * FAILED_PRECONDITION if a name before the last one is no folder. A change that requires a version fails with ABORTED
- * if the entry has another one, and with ALREADY_EXISTS if it requires 0. A change that exceeds a quota fails with
+ * Common errors are INVALID_ARGUMENT for a malformed path, NOT_FOUND if an entry or its parent
+ * folder is missing, and FAILED_PRECONDITION if an intermediate path component is not a folder. A
+ * conditional change fails with ABORTED if the entry is at a different version, or with
+ * ALREADY_EXISTS if the expected version is 0. A change that would exceed a quota fails with
  * RESOURCE_EXHAUSTED.
  *
- * Failures: reads may be repeated. A change that fails with UNAVAILABLE or DEADLINE_EXCEEDED may have been made, at
- * most once. After any other error it was not made. A failed put leaves nothing in the namespace except the files that
- * were reported as `added`. The other chunks that it stored are freed by garbage collection.
+ * Reads are safe to retry. A change that fails with UNAVAILABLE or DEADLINE_EXCEEDED may or may not
+ * have been applied, but never more than once. After any other error, the change was not applied. A
+ * failed put leaves nothing in the namespace except the files that were reported as `added`, and
+ * garbage collection frees the other chunks that it stored.
  */
 export class Namespace {
   readonly serviceId = 'namespace'
   readonly #components: NamespaceComponents
   readonly #putComponents: PutComponents
-  /** Lists and restores replaced and removed entries. */
+  /** Lists and restores entries that were replaced or deleted. */
   readonly past: PastVersions
   readonly stars: Stars
   readonly sha1: Sha1Hasher
-  /** Serves clients that keep a local folder equal to one of the cluster. */
+  /** Serves clients that keep a local folder in sync with a folder of the drive. */
   readonly sync: Sync
-  /** Receives the long uploads of sync and `put`, and keeps their progress. */
+  /** Receives long uploads from sync and `put`, and saves their progress. */
   readonly uploads: Uploads
-  /** Receives files in chunks that their sender names. */
+  /** Receives files that are uploaded as chunks with client-chosen names. */
   readonly chunked: ChunkedUploads
-  /** Receives files from the byte at which they were interrupted. */
+  /** Receives uploads that can be resumed at the byte where they were interrupted. */
   readonly resumable: ResumableUploads
   readonly #slabs = new SlabPool({ slabBytes: SLAB_BYTES, slabs: SLABS })
   readonly #running = new RunningOperations()
@@ -161,13 +193,13 @@ export class Namespace {
     this.resumable = new ResumableUploads({ metadata, namespace: this }, components.clock)
   }
 
-  /** Cancels running calls (UNAVAILABLE) and waits for their end. */
+  /** Cancels all running calls with UNAVAILABLE and waits for them to finish. */
   async stop(): Promise<void> {
     await this.#running.stop()
     this.#slabs.close()
   }
 
-  /** Puts a file or folder from this node's own file system. See {@link putPath}. */
+  /** Stores a file or folder from this node's local file system. See {@link putPath}. */
   putPath(
     source: PublishSource,
     path: string,
@@ -177,7 +209,7 @@ export class Namespace {
     return putPath(this.#putComponents, source, path, options, call)
   }
 
-  /** Puts a file that is the concatenation of stored files. See {@link joinFiles}. */
+  /** Creates a file by concatenating stored files. See {@link joinFiles}. */
   join(
     item: JoinedItem,
     files: readonly WholeFile[],
@@ -188,7 +220,7 @@ export class Namespace {
     )
   }
 
-  /** Gives a published file or folder a path. See {@link nameContent}. */
+  /** Adds a published file or folder to the namespace, given its CID. See {@link nameContent}. */
   async putContent(
     cid: CID,
     path: string,
@@ -200,7 +232,7 @@ export class Namespace {
     )
   }
 
-  /** Puts one file from a stream of bytes. See {@link putFile}. */
+  /** Stores one file from a byte stream. See {@link putFile}. */
   putFile(
     source: AsyncIterable<Uint8Array>,
     path: string,
@@ -210,7 +242,7 @@ export class Namespace {
     return putFile(this.#putComponents, source, path, options, call)
   }
 
-  /** Puts an object of a program, and returns its version. See {@link putObject}. */
+  /** Stores an S3 object and returns its version number. See {@link putObject}. */
   putObject(
     source: AsyncIterable<Uint8Array>,
     plan: PlanObject,
@@ -219,7 +251,10 @@ export class Namespace {
     return putObject(this.#putComponents, source, plan, call)
   }
 
-  /** Like `putFile`, but yields events. See {@link putStream}. */
+  /**
+   * Stores one file from a byte stream, as `putFile` does, and yields progress events. See
+   * {@link putStream}.
+   */
   putStream(
     source: AsyncIterable<Uint8Array>,
     path: string,
@@ -229,7 +264,10 @@ export class Namespace {
     return putStream(this.#putComponents, source, path, options, call)
   }
 
-  /** Like `putStream`, for an upload that keeps its progress. See {@link putParts}. */
+  /**
+   * Stores one file from an upload that saves its progress, and yields the same events as
+   * `putStream`. See {@link putParts}.
+   */
   putParts(
     parts: AsyncIterable<UploadPart>,
     path: string,
@@ -240,20 +278,24 @@ export class Namespace {
   }
 
   /**
-   * Follows the changes of all entries until the signal aborts. See {@link ChangeFeed}.
+   * Streams the changes to all entries until the signal aborts. See {@link ChangeFeed}.
    *
-   * @throws UNAVAILABLE at the start without a quorum, unless `onStale` is set. A sync client would take the silence for "no changes"
+   * @throws UNAVAILABLE if there is no quorum at the start, unless `onStale` is set. Otherwise a
+   *   sync client would mistake the idle stream for "no changes"
    */
   follow(options: FollowOptions = {}): AsyncIterable<FeedPage> {
     return followChanges(this.#components, options)
   }
 
   /**
-   * Creates a directory. With `parents`, also the missing ones above it, like `mkdir -p`.
+   * Creates a directory. With `parents`, also creates any missing parent directories, like
+   * `mkdir -p`.
    *
-   * @param options.ttlMs the new directory expires after this time; one that exists stays as it is
-   * @param options.hasImplicitParents the parents that are created are removed with their last S3 key
-   * @throws ALREADY_EXISTS unless `parents`, NOT_FOUND for a missing parent
+   * @param options.ttlMs time to live of the new directory; an existing directory is left unchanged
+   * @param options.hasImplicitParents marks newly created parents as implicit, so that they are
+   *   removed together with their last S3 key
+   * @throws ALREADY_EXISTS if the path exists, or NOT_FOUND if a parent is missing, unless
+   *   `parents` is set
    */
   async mkdir(
     path: string,
@@ -269,7 +311,8 @@ export class Namespace {
     const mtimeNs = nowNs(this.#components.clock)
     const attributes = { ...unsetAttributes('directory', mtimeNs), ...options.attributes }
     const place = placeOf(path)
-    // `put` says who makes the change, so that it can be undone. `mkdir` doesn't.
+    // Use the `put` command because, unlike `mkdir`, it records who made the change, which allows
+    // it to be undone.
     const item = {
       place,
       content: { kind: 'directory' as const },
@@ -287,7 +330,7 @@ export class Namespace {
     return { path: plainPath(path), version, created: !replaced }
   }
 
-  /** Creates a symbolic link, which may point to anything. Replaces an existing file or link. */
+  /** Creates a symbolic link, replacing any existing file or link. The target is not validated. */
   async symlink(
     target: string,
     path: string,
@@ -317,13 +360,16 @@ export class Namespace {
   }
 
   /**
-   * Moves an entry atomically, and replaces an existing file. If `to` is a directory, the entry is moved into it.
+   * Moves an entry atomically, replacing any existing file at the destination. If `to` is a
+   * directory, the entry is moved into it.
    *
-   * @param options.exactly `to` is always the new name itself. An empty directory there is replaced by a directory
+   * @param options.exactly treats `to` as the exact new path. If that is an empty directory, it can
+   *   be replaced by another directory
    * @param options.versionFrom the version that the source must have
-   * @param options.versionTo the version that the target must have; 0: it must not exist
-   * @throws INVALID_ARGUMENT if a directory would move into itself; FAILED_PRECONDITION if the replaced directory is
-   * not empty, or the moved one has a quota
+   * @param options.versionTo the version that the destination must have; 0 means that it must not
+   *   exist
+   * @throws INVALID_ARGUMENT if a directory would be moved into itself; FAILED_PRECONDITION if the
+   *   directory being replaced is not empty, or the directory being moved has a quota
    */
   async move(
     from: string,
@@ -354,11 +400,12 @@ export class Namespace {
   }
 
   /**
-   * Gives one of the versions of a sync conflict the path of the original, and makes past versions of the others, in one
-   * change. Each must still have its `version`.
+   * Resolves a sync conflict in one atomic change: the `kept` file takes the original path, and the
+   * `others` become past versions. Each file must still be at its given `version`.
    *
-   * @returns the number of the change, for `undo`
-   * @throws INVALID_ARGUMENT unless all are in the folder of `path`; FAILED_PRECONDITION if that has no trash
+   * @returns the change number, for use with `undo`
+   * @throws INVALID_ARGUMENT unless all files are in the same folder as `path`; FAILED_PRECONDITION
+   *   if the trash is disabled for that folder
    */
   settleConflict<Side extends { path: string; version: number }>(
     path: string,
@@ -372,8 +419,9 @@ export class Namespace {
   }
 
   /**
-   * Copies an entry, with everything below it. No bytes are copied. If `to` is a directory, the copy is created in it.
-   * If a folder fails in the middle, the entries that were copied until then stay.
+   * Copies an entry recursively, without duplicating any data. If `to` is a directory, the copy is
+   * created inside it. If copying a folder fails partway, the entries that were already copied
+   * remain.
    *
    * @throws INVALID_ARGUMENT if an entry would be copied onto or into itself
    */
@@ -398,11 +446,15 @@ export class Namespace {
   }
 
   /**
-   * Removes an entry. It becomes a past version. If the path ends with a slash, it must be a directory.
+   * Removes an entry, which becomes a past version. If the path ends with a slash, the entry must
+   * be a directory.
    *
-   * @returns the number of the change, until when it can be undone (0 if it can't), and until when the history may keep
-   * the contents (0 if it doesn't). `mayStayPublic`: the directory had public files, or was too large to check
-   * @throws FAILED_PRECONDITION for a directory that has a quota, or that is not empty without `recursive`
+   * @returns the change number; `keptUntilMs`, the time until which the removal can be undone (0 if
+   *   it can't be); `historyUntilMs`, the time until which the history may retain the data (0 if it
+   *   doesn't); and `mayStayPublic`, which is true if the directory contained public files or was
+   *   too large to check
+   * @throws FAILED_PRECONDITION for a directory that has a quota, or for a non-empty directory
+   *   without `recursive`
    */
   async remove(
     path: string,
@@ -441,7 +493,7 @@ export class Namespace {
     }
   }
 
-  /** Changes the given attributes of an entry, and keeps the others. */
+  /** Updates the given attributes of an entry and leaves the others unchanged. */
   async setAttributes(
     path: string,
     options: Partial<Attributes> & ExpectedVersion,
@@ -461,11 +513,12 @@ export class Namespace {
   }
 
   /**
-   * Sets after which time an entry is removed, with everything below it. It then becomes a past version.
+   * Sets the time to live of an entry. When it expires, the entry is removed recursively and
+   * becomes a past version.
    *
-   * @param ttlMs 0: never
-   * @returns when it expires, by the cluster's time; 0: never
-   * @throws INVALID_ARGUMENT for the root, or for more than 100 years
+   * @param ttlMs time to live in milliseconds; 0 means that the entry never expires
+   * @returns the expiry time according to the cluster's clock, or 0 if the entry never expires
+   * @throws INVALID_ARGUMENT for the root, or for a time to live of more than 100 years
    */
   setExpiry(
     path: string,
@@ -477,8 +530,9 @@ export class Namespace {
   }
 
   /**
-   * Describes an entry, with its policy and its holders. With a scope, no holders are named: equal contents share them,
-   * so they would reveal what other users have stored.
+   * Returns information about an entry, including its policy and holders. If a scope is given, the
+   * holders are omitted: identical files share their holders, so the holders would reveal what
+   * other users have stored.
    */
   async stat(
     path: string,
@@ -488,7 +542,7 @@ export class Namespace {
     const entry = statInScope(then, path, scope)
     const info = pathInfo(then, plainPath(path), entry, scope)
     if (!isInScope(scope, path)) return { ...info, policy: '', holders: [], pendingHolders: [] }
-    // A sealed state doesn't contain placements, so the current state is read.
+    // A sealed state contains no placements, so read them from the current state.
     const view = options.at ? await this.#read({ ...options, at: 0 }) : then
     const { policy, from } = policyAt(then, placeOf(path))
     const policyFrom = from === undefined ? {} : { policyFrom: from }
@@ -504,8 +558,8 @@ export class Namespace {
   }
 
   /**
-   * Lists a directory in pages, in byte order of the names. A file or symlink lists itself. With a scope, no
-   * holders are named, as in {@link stat}.
+   * Lists a directory in pages, sorted by name in byte order. For a file or symbolic link, yields
+   * just that entry. If a scope is given, the holders are omitted, as in {@link stat}.
    */
   async *list(path: string, options: ListPathOptions = {}): AsyncGenerator<PathInfo[]> {
     const { after, limit, changedSince = 0, folderSizes = false, signal, scope } = options
@@ -535,7 +589,8 @@ export class Namespace {
         ...abortOf(signal),
         scope,
         ...(after !== undefined && { after }),
-        // Entries of the root may be hidden. Clients take a short answer for the end of the folder.
+        // Don't pass the limit on for the root, where some entries are hidden afterwards. Clients
+        // treat a short response as the end of the folder.
         ...(limit !== undefined && changedSince === 0 && above !== '/' && { limit }),
         isThere: () => {
           checkId()
@@ -559,7 +614,8 @@ export class Namespace {
           const limit = new Limit(FOLDERS_AT_ONCE)
           const addSize = async (info: PathInfo, { directoryId }: EntryInfo) => {
             const isOwn = isInScope(scope, info.path)
-            // The size of a bucket that is only partly the caller's is unknown, and must not look like 0.
+            // If the caller has access to only part of a bucket, its size is unknown and must not
+            // be reported as 0.
             if (!isOwn && isBucket(info)) info.sizeIsPartial = true
             if (directoryId === undefined || !isOwn) return
             const size = await limit.run(() => sizes.below(directoryId, abortOf(signal)))
@@ -574,7 +630,7 @@ export class Namespace {
         if (now !== undefined) {
           for (const each of infos) {
             const currentPath = currentPathOf(now, each, info.id)
-            // An entry that has left the scope looks removed.
+            // An entry that has moved out of the scope is reported as removed.
             if (currentPath === undefined || !isShown(scope, { ...each, path: currentPath }))
               continue
             each.currentPath = currentPath
@@ -587,13 +643,14 @@ export class Namespace {
   }
 
   /**
-   * Finds entries below a directory whose paths match `text`: words or glob patterns, see `searchMatcher`.
+   * Searches a directory recursively for entries whose paths match `text`, which consists of words
+   * or glob patterns (see `searchMatcher`).
    *
-   * @param options.limit the largest number of results
-   * @param options.newest yields the files that changed last instead, whatever their names are
-   * @param options.cid yields the files with this content instead
-   * @param options.filter yields the entries that it accepts instead
-   * @throws FAILED_PRECONDITION if `path` is no directory
+   * @param options.limit maximum number of results
+   * @param options.newest ignores `text` and yields the most recently modified files
+   * @param options.cid ignores `text` and yields the files with this CID
+   * @param options.filter ignores `text` and yields the entries that the filter accepts
+   * @throws FAILED_PRECONDITION if `path` is not a directory
    */
   async *search(
     text: string,
@@ -628,9 +685,11 @@ export class Namespace {
   }
 
   /**
-   * Opens the content that a file has now, or had in a block. The caller must close it.
-   * @throws FAILED_PRECONDITION for a directory or a symlink, NOT_FOUND also if the cluster no longer keeps
-   * the content
+   * Opens a file for reading, either in its current version or as it was in the history block `at`.
+   * The caller must close the handle.
+   *
+   * @throws FAILED_PRECONDITION for a directory or a symbolic link; NOT_FOUND if the file does not
+   *   exist or the cluster no longer has that version's data
    */
   async open(path: string, options: ReadPathOptions & ContentOpenOptions = {}): Promise<OpenPath> {
     const { stale: _, onStale: _onStale, at = 0, ...fetching } = options
@@ -643,7 +702,10 @@ export class Namespace {
     return Object.assign(handle, { info: { ...info, cid } })
   }
 
-  /** Finds a file by its id. Slow, because it may read the whole namespace or scope. */
+  /**
+   * Returns the path of the file with the given entry ID, or undefined if there is none. This is
+   * slow, because it may scan the whole namespace or scope.
+   */
   async pathOfFile(
     id: number,
     { scope, ...options }: ReadPathOptions & ScopeOptions = {},
@@ -658,7 +720,7 @@ export class Namespace {
     return { cid: cidOfBytes(found.fileId), info: pathInfo(view, plainPath(path), found) }
   }
 
-  /** The paths that everybody may read because of their policy. */
+  /** Returns the paths that anyone can read because of their storage policy. */
   async publicPaths(options: ReadPathOptions & ScopeOptions = {}): Promise<PublicPaths> {
     return publicPaths(await this.#read(options), options)
   }
@@ -669,7 +731,10 @@ export class Namespace {
   }
 }
 
-/** The past version that this removal has made, if it made one. Others may have ended since. */
+/**
+ * Returns the past version that the given removal created, if any. It is not necessarily the newest
+ * one, because other changes may have followed.
+ */
 async function versionEndedBy(view: View, change: number): Promise<NumberedVersion | undefined> {
   for (let limit = 10; ; limit *= 10) {
     const latest: NumberedVersion[] = []
@@ -681,7 +746,10 @@ async function versionEndedBy(view: View, change: number): Promise<NumberedVersi
   }
 }
 
-/** Undefined if the cluster still keeps this content of a sealed state. */
+/**
+ * Returns a message that explains why the data of a file in a sealed state is no longer available,
+ * or undefined if the cluster still has it.
+ */
 function whyNotKept(now: View, path: string, cid: CID): string | undefined {
   if (contentOf(now, cid.bytes) !== undefined) return undefined
   const purge = purgeOf(now, cid.bytes)

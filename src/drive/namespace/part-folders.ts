@@ -1,4 +1,7 @@
-/** The hidden folders in which the parts of unfinished uploads are files. They count for quotas, and expire. */
+/**
+ * Part folders are hidden folders that store the parts of unfinished uploads as files. They count
+ * against quotas and expire automatically.
+ */
 
 import { createHash } from 'node:crypto'
 import { DAY_MS, DpsError, toDpsError, UPLOADS_FOLDER } from '../../base/index.js'
@@ -23,7 +26,10 @@ import type { PutFileResult } from './put-file.js'
 import { folderOfPlace } from './quotas.js'
 import type { PutFileOptions } from './types.js'
 
-/** The file that describes an upload. Without it, the upload doesn't exist. */
+/**
+ * Name of the file that describes an upload. An upload exists only if its folder contains this
+ * file.
+ */
 const ABOUT = 'about'
 
 export interface PartFolderComponents {
@@ -47,13 +53,20 @@ export interface PartFolderComponents {
 interface NewPartFolder {
   id: string
   view: View
-  /** The parts count for the quotas of this place. */
+  /** Destination of the finished file. The parts count against the quotas that apply there. */
   file: Place
-  /** The quotas count at least so many bytes from the start. */
+  /**
+   * Minimum number of bytes that the upload counts against the quotas, from the moment it is
+   * created.
+   */
   reservedBytes?: number
-  /** The folder is removed after this time. @default a week */
+  /**
+   * Time to live of the folder, in milliseconds.
+   *
+   * @default one week
+   */
   ttlMs?: number
-  /** How the empty file {@link ABOUT} is put. */
+  /** Options for writing the empty {@link ABOUT} file. */
   about: Pick<PutFileOptions, 'policy' | 'details'>
 }
 
@@ -61,11 +74,15 @@ export interface UploadedChunk extends WholeFile {
   name: string
 }
 
-/** Runs the requests of each upload on this node one at a time. */
+/** Serializes the requests for each upload on this node, letting the newest request take over. */
 export class LatestRequests {
   readonly #requests = new Map<string, { interrupt: AbortController; ended: Promise<unknown> }>()
 
-  /** Interrupts the request before: its client has lost that connection, perhaps without this node having noticed it. */
+  /**
+   * Interrupts the previous request for the same upload, waits for it to finish, and then runs
+   * `work`. A new request means that the client has lost the previous connection, even if this node
+   * has not noticed yet.
+   */
   async run<T>(id: string, work: (interrupt: AbortSignal) => Promise<T>): Promise<T> {
     const before = this.#requests.get(id)
     before?.interrupt.abort(continuedElsewhere())
@@ -81,11 +98,17 @@ export class LatestRequests {
   }
 }
 
+/** Creates the error with which a request is aborted when a newer request takes over its upload. */
 export function continuedElsewhere(): DpsError {
   return new DpsError('ABORTED', 'the upload continues on another connection')
 }
 
-/** @throws RESOURCE_EXHAUSTED if a quota has no room for `reservedBytes` */
+/**
+ * Creates the part folder for a new upload, and charges it to the quota of the upload's
+ * destination, if there is one.
+ *
+ * @throws RESOURCE_EXHAUSTED if `reservedBytes` would exceed a quota
+ */
 export async function createPartFolder(
   components: PartFolderComponents,
   { id, view, file, reservedBytes, ttlMs = 7 * DAY_MS, about }: NewPartFolder,
@@ -102,13 +125,17 @@ export async function createPartFolder(
     }
     await putPart(components, `${id}/${ABOUT}`, nothing(), about, call)
   } catch (error) {
-    // No quota counts the empty folder.
+    // Remove the empty folder right away, because it does not count against any quota.
     await removePart(components, id, {}).catch(() => {})
     throw withoutFigures(error, call)
   }
 }
 
-/** @param name the id of an upload, a slash, and the name of the part */
+/**
+ * Stores one part of an upload as a file in the upload's folder.
+ *
+ * @param name the upload ID and the name of the part, separated by a slash
+ */
 export function putPart(
   { namespace }: PartFolderComponents,
   name: string,
@@ -123,7 +150,10 @@ export function putPart(
     })
 }
 
-/** Removes one part, or with the bare id the whole upload. Parts don't become past versions. */
+/**
+ * Deletes one part, or the whole upload if `name` is just the upload ID. Parts are not kept in the
+ * version history.
+ */
 export async function removePart(
   { metadata }: PartFolderComponents,
   name: string,
@@ -132,7 +162,10 @@ export async function removePart(
   await metadata.execute({ type: 'remove', place: placeOf(folderOf(name)), recursive: true }, call)
 }
 
-/** Undefined if the upload has ended or expired. `policy` is that of its parts. */
+/**
+ * Looks up an upload's folder, its number of parts and the storage `policy` of those parts. Returns
+ * undefined if the upload has finished or expired.
+ */
 export function findPartFolder(view: View, id: string) {
   const all = entryIn(view, ROOT_DIRECTORY, UPLOADS_FOLDER)
   const folder = all && entryIn(view, all.id, id)
@@ -141,7 +174,7 @@ export function findPartFolder(view: View, id: string) {
   return { folder, about, parts: (folder.entries ?? 1) - 1, policy: about.policy ?? DEFAULT_POLICY }
 }
 
-/** The parts that have arrived completely, in the byte order of their names. */
+/** Lists the parts that have been received in full, sorted by name in byte order. */
 export async function listParts(
   view: View,
   folder: DirectoryId,
@@ -156,32 +189,50 @@ export async function listParts(
   return parts
 }
 
-/** A file shares the extents of its parts, so they get its policy. Unfinished parts are never public. */
+/**
+ * Returns the storage policy for the parts of a file. They get the file's policy, because the file
+ * will share their extents. The exception is a public policy, because unfinished parts must never
+ * be public.
+ */
 export function policyOfParts(view: View, file: Place, chosen?: string): string {
   const policy = policyOfNew(view, file, chosen)
   return policyOf(view, policy).announce ? DEFAULT_POLICY : policy
 }
 
-/** The id of a folder that reveals nothing of `names`. It is longer than the ids of S3, whose clients therefore can't name it. */
+/**
+ * Derives a part folder ID by hashing `names`, so that the ID does not reveal them. It is longer
+ * than an S3 upload ID, so S3 clients cannot refer to the folder.
+ */
 export function hashedId(...names: string[]): string {
   return createHash('sha256').update(JSON.stringify(names)).digest('hex')
 }
 
+/**
+ * Returns the namespace path of an upload's part folder, or of one part if `id` has the form
+ * `<upload ID>/<part name>`.
+ */
 export function folderOf(id: string): string {
   return `/${UPLOADS_FOLDER}/${id}`
 }
 
-/** The parts are outside of the caller's folders. Each commit still checks that the caller exists and may write. */
+/**
+ * Returns call options that skip the path permission check, because the parts are stored outside
+ * the caller's folders. Each commit still checks that the caller exists and has write access.
+ */
 export function unscoped({ caller, ...call }: CallOptions): CallOptions {
   return { ...call, caller: caller && { ...caller, skipsPathCheck: true } }
 }
 
+/** Creates the NOT_FOUND error for an upload that does not exist or has expired. */
 export function uploadGone(): DpsError {
   const hint = 'begin it again'
   return new DpsError('NOT_FOUND', 'this upload does not exist, or has expired', { hint })
 }
 
-/** Without the check of paths, an error may have the figures of a quota above the caller's folders. */
+/**
+ * Replaces a quota error with a generic one if the caller skips path checks. The original error
+ * could reveal the limit and usage of a quota above the caller's folders.
+ */
 export function withoutFigures(error: unknown, { caller }: CallOptions): unknown {
   const { code, reason } = toDpsError(error)
   if (reason !== 'QUOTA_EXCEEDED' || !caller?.skipsPathCheck) return error

@@ -1,4 +1,25 @@
-/** Lists and restores the past versions of the namespace: entries that were replaced or removed. */
+/**
+ * Lists, restores and deletes past versions, which are namespace entries that were replaced or
+ * removed. This file implements version history, the trash and `undo`.
+ *
+ * Past versions are records in the replicated state, and are kept for at least the undo window of
+ * their folder. The trash is the subset that was removed rather than replaced. A version can also
+ * be history-only: it is no longer listed, but is retained because a sealed state still contains
+ * it.
+ *
+ * Each operation is planned on a view of the state and then applied through commands, which check
+ * the plan again. An undo is applied in batches and is not atomic. Its steps carry the versions
+ * that they expect, so an entry that has changed in the meantime is reported as a conflict while
+ * the other entries are still undone.
+ *
+ * A restore does not destroy what it replaces, because the replaced entry becomes a past version
+ * too. Only emptying the trash and shortening an undo window destroy data. Both can be previewed.
+ * Emptying the trash, or setting a window to 0, fails if it would remove files from sealed states,
+ * unless the caller explicitly allows that.
+ *
+ * Callers with restricted access pass `mayUse`, which hides the versions of paths that they cannot
+ * access (see `placed-versions.ts`).
+ */
 import { type AbortOptions, batches, DpsError, shellWord, toDpsError } from '../../base/index.js'
 import { cidOfBytes } from '../../content/index.js'
 import {
@@ -57,30 +78,34 @@ import {
   type UndoStep,
 } from './undo.js'
 
-/** Entries in one page of the trash. */
+/** Number of entries per page of a trash listing. */
 const TRASH_PAGE = 1000
 
 export interface PastVersionsComponents {
   metadata: StateClient
   files: Pick<FilesService, 'open'>
-  /** Peer id of this node, which makes the changes. */
+  /** Peer ID of this node, which is recorded as the author of the changes. */
   peerId: string
 }
 
 /**
- * Errors are the same as for the other changes of the namespace. A restore can be undone, because each entry
- * that it replaces becomes a past version too.
+ * Lists, restores and deletes past versions. Methods fail with the same errors as other namespace
+ * changes. A restore can itself be undone, because every entry that it replaces also becomes a past
+ * version.
  */
 export class PastVersions {
   readonly #components: PastVersionsComponents
-  /** The last answer of `space`, which web apps ask for again and again. */
+  /** Cached result of the last `space` call, because the web app polls it. */
   #counted: { view: View; index: number; space: PastSpace } | undefined
 
   constructor(components: PastVersionsComponents) {
     this.#components = components
   }
 
-  /** The past versions of a path, the newest first. A file takes its versions along when it is moved. */
+  /**
+   * Returns the past versions of a path, newest first. A file's versions follow it when it is
+   * moved.
+   */
   async versions(
     path: string,
     { mayUse, ...call }: CallOptions & PathRights = {},
@@ -91,9 +116,10 @@ export class PastVersions {
   }
 
   /**
-   * Opens one of the {@link versions} of a file. The caller must close it.
+   * Opens one of a file's past {@link versions} for reading. The caller must close the handle.
    *
-   * @throws NOT_FOUND also for a version of another path; FAILED_PRECONDITION for a folder or a symlink
+   * @throws NOT_FOUND if the version does not exist or belongs to another path; FAILED_PRECONDITION
+   *   for a folder or a symbolic link
    */
   async open(
     path: string,
@@ -124,9 +150,9 @@ export class PastVersions {
   }
 
   /**
-   * Lists the removed entries, the newest first.
+   * Lists the entries in the trash in pages, newest first.
    *
-   * @param options.all also lists the earlier versions of files
+   * @param options.all also lists the earlier versions of files that were replaced
    */
   async *trash({
     all = false,
@@ -139,17 +165,19 @@ export class PastVersions {
         yield* page.filter(({ version }) => !version.isHistoryOnly && (all || !version.isReplaced))
       }
     }
-    // The pages of the state would tell how many versions of other people lie between two of the caller.
+    // Regroup into fixed-size pages. The state's own page sizes would reveal how many versions of
+    // other users lie between the caller's.
     for await (const page of batches(listed(), TRASH_PAGE)) {
       yield page.map((version) => pastEntry(view, version))
     }
   }
 
   /**
-   * Brings back a past version of a path.
+   * Restores a past version of a path.
    *
-   * @param options.number as listed. @default the latest one
-   * @param options.to @default the same path
+   * @param options.number the version number, as listed by {@link versions}; defaults to the latest
+   *   version
+   * @param options.to the path to restore to; defaults to the same path
    */
   async restore(
     path: string,
@@ -179,13 +207,16 @@ export class PastVersions {
   }
 
   /**
-   * Undoes the last change of this node: restores what it has replaced or removed, removes what it has added, and
-   * moves back what it has moved. With `sinceMs`, undoes the changes of all nodes since this time. Reports the
-   * entries in pages.
+   * Undoes the most recent change made through this node: restores the entries that it replaced or
+   * removed, removes those that it added, and moves back those that it moved. With `sinceMs`,
+   * undoes the changes made through all nodes since that time. Yields the affected entries in
+   * pages.
    *
-   * @param options.change undoes the change with this number, even if another node made it
-   * @param options.path only this path, and everything below it
-   * @param options.mayChange whether the caller may change a path. Entries can have moved into or out of `path`
+   * @param options.change undoes the change with this number, even if it was made through another
+   *   node
+   * @param options.path limits the undo to this path and everything under it
+   * @param options.mayChange checks whether the caller may change a path. It is needed because
+   *   entries may have moved into or out of `path`
    */
   async *undo({
     sinceMs,
@@ -221,7 +252,8 @@ export class PastVersions {
         if (planned === undefined || error === undefined || !CONFLICTS.has(error.code)) continue
         if (explained++ >= EXPLAINED_MAX) break
         const step = batch[at]!
-        // A move back fails at its target if that exists.
+        // If the destination of a reverted move already exists, the conflict is at that
+        // destination.
         const isAtTarget = step.kind === 'moveBack' && error.code === 'ALREADY_EXISTS'
         const path = (isAtTarget && pathAt(view, step.to)) || step.path
         entry.error = await this.#withLaterChange(error, path, planned.index, call)
@@ -230,7 +262,10 @@ export class PastVersions {
     }
   }
 
-  /** Adds to the error of a conflict which later change of the path must be undone first, if one can. */
+  /**
+   * Replaces a conflict error with one that identifies the later change to the path that must be
+   * undone first. Returns the original error if there is no such change.
+   */
   async #withLaterChange(
     cause: DpsError,
     path: string,
@@ -302,7 +337,7 @@ export class PastVersions {
     return { path: pathAt(await metadata.read({ ...call, stale: true }), to) ?? path, ...moved }
   }
 
-  /** Whether a quota applies at this path. */
+  /** Checks whether a quota applies to a path. */
   async hasQuota(path: string, call: CallOptions = {}): Promise<boolean> {
     const view = await this.#components.metadata.read(call)
     const place = placeOf(path)
@@ -310,7 +345,10 @@ export class PastVersions {
     return quotasAbove(view, folder).length > 0
   }
 
-  /** What {@link empty} would take out of the trash, and the log index at which that is so. */
+  /**
+   * Previews what {@link empty} would remove from the trash, and returns the log index at which the
+   * preview was computed.
+   */
   async planEmpty({
     keepsSealed,
     ...options
@@ -330,21 +368,22 @@ export class PastVersions {
     return { items, index }
   }
 
-  /** The files that sealed states would lose if the trash were emptied. */
+  /** Returns the files that sealed states would lose if the trash were emptied. */
   async sealedInTrash(options: TrashSelection & CallOptions = {}): Promise<SealedFiles> {
     const view = await this.#components.metadata.read(options)
     return (await sealedAmong(view, await droppable(view, options), options)).lost
   }
 
   /**
-   * Drops removed entries for good, except those that a locked block of the history contains, and the versions in buckets
-   * that keep them.
+   * Permanently deletes the entries in the trash, except for those in a locked history block and
+   * the versions that a versioned bucket retains.
    *
-   * @param options.sealed what happens to files that sealed states contain: `drop` takes those out of these states that
-   * {@link sealedInTrash} reports, and `keep` leaves them in the trash. Under a quota it leaves them only in the
-   * history, so that the trash has room again. Without it, sealed states must not lose anything
-   * @returns how many were dropped
-   * @throws FAILED_PRECONDITION if sealed states would lose files. Then nothing is dropped
+   * @param options.sealed how to handle files that are part of sealed states. `drop` also removes
+   *   the files reported by {@link sealedInTrash} from those states. `keep` leaves them in the
+   *   trash or, if a quota applies, only in the history, so that they free up trash space. If
+   *   omitted, sealed states must not lose any files
+   * @returns the number of versions that were deleted
+   * @throws FAILED_PRECONDITION if sealed states would lose files, in which case nothing is deleted
    */
   async empty({
     sealed: choice,
@@ -358,7 +397,8 @@ export class PastVersions {
       versions
         .filter(({ number, isHistoryOnly }) => !sealed.has(number) && !isHistoryOnly === isListed)
         .map(({ number }) => number)
-    // These aren't in the trash, and no sealed state needs them any more. So they aren't counted.
+    // These versions are not in the trash and no sealed state needs them any more, so they are left
+    // out of the count.
     await this.#drop(unsealed(false), false, options)
     const forced = choice === 'drop' ? [...losing] : []
     const dropped = await this.#drop([...unsealed(true), ...forced], false, options)
@@ -367,7 +407,8 @@ export class PastVersions {
       const left = (await droppable(after, options, isQuotaTrash)).map(({ number }) => number)
       return dropped + (await this.#drop(left, true, options))
     }
-    // Other files have these contents now, but may be removed before the sealed states end.
+    // Other files currently have the same data, but they may be removed before the sealed states
+    // expire, so keep these versions in the history.
     const copied = [...sealed].filter((number) => !losing.has(number))
     return dropped + (await this.#drop(copied, true, options))
   }
@@ -379,10 +420,11 @@ export class PastVersions {
       for (let versions = numbers.slice(at, at + PAST_VERSIONS_MAX); versions.length > 0; ) {
         const drop = { type: 'dropVersions' as const, versions, expiredOnly: false, keepsHistory }
         const result = await metadata.execute({ ...drop, by }, call)
-        // The others are locked.
+        // The remaining versions are locked.
         if (result.dropped === 0) break
         dropped += result.dropped
-        // A command with many large files ends early.
+        // A command stops early if it covers many large files, so retry with the versions that are
+        // left.
         const after = await metadata.read(call)
         versions = versions.filter((number) => pastVersionOf(after, number) !== undefined)
       }
@@ -390,7 +432,10 @@ export class PastVersions {
     return dropped
   }
 
-  /** The space that past versions hold, and for how long they are kept. */
+  /**
+   * Returns the space used by past versions, and the cluster's undo window. Reads the local
+   * replica.
+   */
   async space(call: CallOptions = {}): Promise<PastSpace & { windowMs: number }> {
     const view = await this.#components.metadata.read({ ...call, stale: true })
     const index = view.appliedIndex
@@ -400,7 +445,10 @@ export class PastVersions {
     return { ...this.#counted.space, windowMs: undoWindows(view).clusterMs }
   }
 
-  /** The undo window of the cluster, with the path `/`, and those that folders have of their own. */
+  /**
+   * Lists the undo windows: first the cluster's, under the path `/`, and then those of the folders
+   * that override it.
+   */
   async windows(call: CallOptions = {}): Promise<{ path: string; windowMs: number }[]> {
     const view = await this.#components.metadata.read(call)
     const { clusterMs, folders } = undoWindows(view)
@@ -413,15 +461,17 @@ export class PastVersions {
   }
 
   /**
-   * Sets for how long the past versions below a folder are kept. With 0, files are destroyed as soon as they are replaced
-   * or removed, also for the sealed states that contain them.
+   * Sets how long past versions under a folder are kept. With a window of 0, files are permanently
+   * deleted as soon as they are replaced or removed, even from the sealed states that contain them.
    *
-   * @param windowMs undefined: as long as in the folder above
-   * @param options.force sets 0 although sealed states contain files of this folder
-   * @param options.dryRun changes nothing
-   * @returns `sealed`: the files that sealed states lose when they are replaced or removed. `shortened`, in a dry run:
-   * the past versions that expire sooner
-   * @throws FAILED_PRECONDITION if sealed states would lose files, or if a bucket would no longer keep its versions
+   * @param windowMs the undo window in milliseconds, or undefined to inherit it from the parent
+   *   folder
+   * @param options.force allows a window of 0 even if sealed states contain files from this folder
+   * @param options.dryRun reports the effects without changing anything
+   * @returns `sealed`, the files that sealed states will lose once they are replaced or removed;
+   *   and, in a dry run, `shortened`, the past versions that would expire sooner
+   * @throws FAILED_PRECONDITION if sealed states would lose files, or if a versioned bucket could
+   *   no longer keep its versions
    */
   async setWindow(
     windowMs: number | undefined,
@@ -460,14 +510,16 @@ export class PastVersions {
   }
 }
 
-/** Past versions, for the question before they are destroyed. */
+/** Summary of the past versions that are about to be deleted, for a confirmation prompt. */
 interface PastItems {
   count: number
-  /** The paths of the newest ones. */
+  /** Paths of the newest versions. */
   examples: string[]
 }
 
-/** Fits on a screen, with the question. */
+/**
+ * Maximum number of example paths, chosen so that they fit on one screen together with the prompt.
+ */
 const EXAMPLES_MAX = 20
 
 function addItem(
@@ -497,21 +549,30 @@ async function shortenedBy(
 }
 
 export interface TrashSelection {
-  /** Only what had ended at this log index. 0: no limit. */
+  /**
+   * Selects only versions that were replaced or removed at or before this log index. 0 means no
+   * limit.
+   */
   untilIndex?: number
-  /** Also the earlier versions of files. */
+  /** Also selects the earlier versions of files that were replaced. */
   all?: boolean
-  /** Only what the trash lists at this path, or below it. */
+  /** Selects only entries that the trash lists at or under this path. */
   path?: string
-  /** Given for a caller who may use only some folders. Such a caller can only make room under a quota. */
+  /**
+   * Set for a caller whose access is limited to certain folders. Such a caller can delete only
+   * versions that count against a quota.
+   */
   mayUse?: PathRights['mayUse']
 }
 
-/** The selected past versions, without those that no command may drop. */
+/**
+ * Returns the selected past versions, oldest first, excluding those that no command is allowed to
+ * delete.
+ */
 async function droppable(
   view: View,
   { all = false, path = '/', untilIndex, mayUse, signal }: TrashSelection & CallOptions,
-  // The command checks the dates of locks, with the time of the cluster.
+  // Lock expiry is ignored here, because the command checks it against the cluster's time.
   isWanted = (view: View, version: NumberedVersion) =>
     mayDropEarly(view, version, Number.POSITIVE_INFINITY),
 ): Promise<NumberedVersion[]> {
@@ -530,7 +591,10 @@ async function droppable(
   return found.reverse()
 }
 
-/** Whether a version takes room in the trash of a quota, and may leave it for the history. */
+/**
+ * Checks whether a version counts against a quota's trash space and can be moved out of the trash
+ * into the history.
+ */
 function isQuotaTrash(view: View, version: NumberedVersion): boolean {
   const { isHistoryOnly, directoryId } = version
   if (isHistoryOnly || isKeptVersion(versioningOf(view, directoryId), version)) return false
@@ -553,7 +617,12 @@ function windowsWith(view: View, id: DirectoryId, windowMs: number | undefined):
   return before.with({ clusterMs, folders })
 }
 
-/** Without past versions, buckets would lose the versions that they must keep. @throws FAILED_PRECONDITION */
+/**
+ * Checks that every versioned bucket still has a nonzero undo window under `windows`. Without one,
+ * the bucket would lose the versions that it must keep.
+ *
+ * @throws FAILED_PRECONDITION if a versioned bucket would have a window of 0
+ */
 async function checkBuckets(
   view: View,
   windows: UndoWindows,
@@ -571,7 +640,7 @@ async function checkBuckets(
   }
 }
 
-/** Errors that concern only one entry. The others are undone nevertheless. */
+/** Error codes that affect only a single entry. The undo continues with the remaining entries. */
 const REFUSALS: ReadonlySet<string> = new Set([
   'ABORTED',
   'ALREADY_EXISTS',
@@ -582,10 +651,13 @@ const REFUSALS: ReadonlySet<string> = new Set([
   'RESOURCE_EXHAUSTED',
 ])
 
-/** Errors that a later change of the same path causes. */
+/** Error codes that can be caused by a later change to the same path. */
 const CONFLICTS: ReadonlySet<string> = new Set(['ABORTED', 'ALREADY_EXISTS', 'NOT_FOUND'])
 
-/** For so many conflicts of one undo, the later change is searched. Each search may read all past versions. */
+/**
+ * Maximum number of conflicts per undo for which the later change is looked up. Each lookup may
+ * scan all past versions.
+ */
 const EXPLAINED_MAX = 10
 
 function keptEntry({ path, timeMs, reason }: UndoStep & { kind: 'keep' }): UndoneEntry {
@@ -601,7 +673,10 @@ function keptEntry({ path, timeMs, reason }: UndoStep & { kind: 'keep' }): Undon
 
 const NO_RESULT = { code: 'INTERNAL', message: 'the cluster returned no result', hint: '' } as const
 
-/** Finds a version whose folder has ended, although the path has a folder again. The folders that keys of S3 make come and go. */
+/**
+ * Finds a past version whose folder was removed, even if a new folder now exists at the same path.
+ * This is common with S3, where implicit folders are created and removed along with their keys.
+ */
 async function fromEndedFolder(
   view: View,
   path: string,

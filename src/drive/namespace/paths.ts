@@ -1,4 +1,7 @@
-/** Paths in the cluster's namespace, as users write them. */
+/**
+ * Resolves user-supplied paths in the cluster's namespace, and describes the entries that they
+ * refer to.
+ */
 
 import type { CID } from 'multiformats/cid'
 import { DpsError, shellWord } from '../../base/index.js'
@@ -27,10 +30,18 @@ import {
 import { hashOf } from './content-hasher.js'
 import type { FileHolders, PathInfo, PutAuthor } from './types.js'
 
-/** What a folder that only leads to a scope is shown with. Its own mode and owner concern other people. */
+/**
+ * Placeholder mode and owner for a folder that is only an ancestor of the caller's scope. Its real
+ * attributes are other users' information.
+ */
 const LEADING_FOLDER = { mode: 0o755, uid: 0, gid: 0 }
 
-/** @param scope of a folder that only leads to it, the name and the times are shown */
+/**
+ * Converts a namespace entry to the `PathInfo` that is returned to callers.
+ *
+ * @param scope the caller's scope. For a folder that is only an ancestor of the scope, the size,
+ *   mode and owner are hidden
+ */
 export function pathInfo(view: View, path: string, info: EntryInfo, scope?: Scope): PathInfo {
   const { name, kind, attributes, ctimeNs, version, sizeBytes, fileId, target, entries } = info
   const { id, expiresAtMs, details, sha1 } = info
@@ -39,7 +50,8 @@ export function pathInfo(view: View, path: string, info: EntryInfo, scope?: Scop
     return { path, name, kind, id, attributes: shown, ctimeNs, version, sizeBytes: 0, entries: 0 }
   }
   const cid = fileId && cidOfBytes(fileId)
-  // The hash of a content may be known only because somebody else has the same one.
+  // Don't give scoped callers the shared hash, because it may be known only because another user
+  // has an identical file.
   const sha256 = info.sha256 ?? (scope ? undefined : cid && hashOf(view, cid))
   return {
     path,
@@ -61,9 +73,10 @@ export function pathInfo(view: View, path: string, info: EntryInfo, scope?: Scop
 }
 
 /**
- * Finds the entry at a path that is in the scope or leads to it.
+ * Returns the entry at a path that is inside the scope or is one of its ancestor folders.
  *
- * @throws NOT_FOUND also for a file in the place of a folder that would lead to the scope.
+ * @throws NOT_FOUND if the entry does not exist, or if a file is in the place of one of the scope's
+ *   ancestor folders
  */
 export function statInScope(view: View, path: string, scope: Scope | undefined): EntryInfo {
   return namingBucket(view, path, scope, () => {
@@ -73,7 +86,10 @@ export function statInScope(view: View, path: string, scope: Scope | undefined):
   })
 }
 
-/** Runs a lookup of a path. If that takes a bucket for a folder, its NOT_FOUND says so, with the reason IS_BUCKET. */
+/**
+ * Runs a path lookup. If the lookup fails because the path treats a bucket as a folder, throws a
+ * NOT_FOUND error that explains this and has the reason IS_BUCKET.
+ */
 export function namingBucket<T>(
   view: View,
   path: string,
@@ -95,17 +111,18 @@ function checkNoBucket(view: View, path: string, scope?: Scope): void {
   if (entryIn(view, ROOT_DIRECTORY, s3BucketName(name))) throw bucketIsNoFolder('NOT_FOUND', name)
 }
 
-/** Where a new entry is created: its directory and its name there. */
+/** The location of a new entry: its parent directory and its name within that directory. */
 export interface Destination {
   place: Place
   path: string
 }
 
 /**
- * Finds the destination of a put with the rules of `cp`. If the path is a directory or ends with
- * a slash, the source keeps its own name inside it. Otherwise the path is the new name.
+ * Resolves the destination of a put, following the rules of `cp`. If the path is a directory or
+ * ends with a slash, the source is placed inside it under its own name. Otherwise the path is the
+ * new entry's full path.
  *
- * @throws NOT_FOUND or FAILED_PRECONDITION when the directory doesn't exist
+ * @throws NOT_FOUND or FAILED_PRECONDITION if the destination directory does not exist
  */
 export function destinationOf(view: View, path: string, name: string): Destination {
   checkNoBucket(view, path)
@@ -125,10 +142,11 @@ export function destinationOf(view: View, path: string, name: string): Destinati
 }
 
 /**
- * Finds the destination of a folder that is put. The path names the folder itself, whether it exists or not, so the same put
- * can be repeated. Only if the path ends with a slash, the folder keeps its own name inside it.
+ * Resolves the destination of a folder put. The path refers to the folder itself, whether or not it
+ * already exists, so that repeating the put has the same effect. Only if the path ends with a slash
+ * is the folder placed inside it under its own name.
  *
- * @throws NOT_FOUND or FAILED_PRECONDITION when the directory above doesn't exist
+ * @throws NOT_FOUND or FAILED_PRECONDITION if the parent directory does not exist
  */
 export function folderDestinationOf(view: View, path: string, name: string): Destination {
   checkNoBucket(view, path === '/' ? `/${name}` : path)
@@ -158,7 +176,10 @@ function existing(view: View, names: readonly string[]): EntryInfo {
   })
 }
 
-/** Returns the entry, or undefined when it doesn't exist. Other errors are thrown. */
+/**
+ * Returns the entry at the given path components, or undefined if it does not exist. Other errors
+ * are rethrown.
+ */
 function lookUp(view: View, names: readonly string[]): EntryInfo | undefined {
   try {
     return statEntry(view, { directoryId: ROOT_DIRECTORY, names })
@@ -168,20 +189,27 @@ function lookUp(view: View, names: readonly string[]): EntryInfo | undefined {
   }
 }
 
-/** Returns the nodes that have a content, which is undefined for folders. */
+/**
+ * Returns the nodes that store a file, and its vault if any of it is in cold storage. For a folder,
+ * `cid` is undefined and the lists are empty.
+ */
 export function copiesOf(view: View, cid: CID | undefined): FileHolders {
   if (cid === undefined) return { holders: [], pendingHolders: [] }
   const cold = coldParts(view, cid.bytes)
   const vault = cold[0]?.vault
-  // Nodes that have only the index of a file have none of its bytes.
+  // Nodes that store only a file's index have none of its data, so they are not reported.
   if (vault !== undefined && cold.length >= storedAs(view, cid.bytes).length - 1)
     return { holders: [], pendingHolders: [], vault }
   const pendingHolders = pendingHoldersOf(view, cid.bytes)
-  // Of a large file, a node may have only some of the extents.
+  // A node may have only some of the extents of a large file, in which case it still counts as
+  // pending.
   const holders = holdersOf(view, cid.bytes).filter((peerId) => !pendingHolders.includes(peerId))
   return { holders, pendingHolders, ...(vault !== undefined && { vault }) }
 }
 
+/**
+ * Returns the node and the actor that wrote an entry, or an empty object if they were not recorded.
+ */
 export function putAuthorOf({ origin }: Pick<EntryInfo, 'origin'>): PutAuthor {
   return origin ? { putBy: origin.by, ...(origin.actor && { putActor: origin.actor }) } : {}
 }

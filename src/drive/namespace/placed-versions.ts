@@ -1,4 +1,7 @@
-/** Gives past versions the paths under which people find them: those that their files have today. */
+/**
+ * Assigns each past version the path under which users will look for it, which is the current path
+ * of its file.
+ */
 import { type AbortOptions, DpsError, shellWord } from '../../base/index.js'
 import {
   FileTrail,
@@ -11,28 +14,34 @@ import {
   versionsAround,
 } from '../../metadata/index.js'
 
-/** The most versions of one path that are listed. */
+/** Maximum number of versions listed for one path. */
 const LISTED_MAX = 1000
 
 export interface PathRights {
   /**
-   * Whether the caller may use a path. A file or folder that is moved to the caller doesn't reveal its versions from
-   * elsewhere. A file that is moved away leaves the caller its versions, a folder takes them along. @default true
+   * Checks whether the caller may access a path. Moving a file or folder into the caller's folders
+   * does not reveal its versions from elsewhere. If a file is moved out, the caller keeps access to
+   * its earlier versions, whereas a folder takes its versions with it.
+   *
+   * @default true
    */
   mayUse?: ((path: string) => boolean) | undefined
 }
 
 export interface PlacedVersion {
   version: NumberedVersion
-  /** The path that its file has now, or had last. */
+  /** The current path of the version's file, or its last path if the file was removed. */
   path: string
-  /** Its own name, in its own folder wherever that is now. */
+  /** The version's original name, joined to the current path of the folder that it was in. */
   ownPath: string
-  /** Whether its file still exists. */
+  /** Whether the file that this version belongs to still exists. */
   exists: boolean
 }
 
-/** Returns a function that places versions. Pass it the newest first. It leaves out those that the caller must not see. */
+/**
+ * Returns a function that resolves the paths of past versions, which must be passed to it newest
+ * first. The function returns an empty array for a version that the caller must not see.
+ */
 function placing(view: View, mayUse: PathRights['mayUse'] = () => true) {
   const trail = new FileTrail(view)
   const pathOf = ({
@@ -58,7 +67,10 @@ function placing(view: View, mayUse: PathRights['mayUse'] = () => true) {
   }
 }
 
-/** All past versions in pages, the newest first. Includes those that only the history keeps. */
+/**
+ * Yields all past versions with their paths, in pages and newest first. Includes versions that are
+ * retained only for the history.
+ */
 export async function* placedVersions(
   view: View,
   { mayUse, ...abort }: AbortOptions & PathRights,
@@ -69,8 +81,8 @@ export async function* placedVersions(
 }
 
 /**
- * The past versions of a path, the newest first. Those of a removed file are also found under the names that they had, and
- * under their former paths if the folder doesn't exist any more.
+ * Returns the past versions of a path, newest first. The versions of a removed file can also be
+ * found under their former names and, if their folder no longer exists, under their former paths.
  */
 export async function versionsOfPath(
   view: View,

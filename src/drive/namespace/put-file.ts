@@ -1,4 +1,10 @@
-/** Puts a stream of bytes at a path: for every size, and for S3, WebDAV, Nextcloud, links and the API alike. */
+/**
+ * Stores a byte stream of unknown length as one file. This is the write path for WebDAV, Nextcloud,
+ * upload links, plain API uploads, upload parts and S3 objects above 64 KiB.
+ *
+ * Other writes have their own paths: smaller S3 objects are batched by `put-object.ts`, local files
+ * go through `put-run.ts`, and uploads that save their progress in a draft go through `uploads.ts`.
+ */
 
 import type { CID } from 'multiformats/cid'
 import { nowNs, type RunningOperations, type WallClock } from '../../base/index.js'
@@ -29,7 +35,11 @@ import type { PutFileOptions, PutOptions } from './types.js'
 export interface PutFileComponents {
   writes: Pick<Writes, 'begin' | 'commitSmall' | 'nodes'>
   metadata: StateReader
-  /** The cluster's time, for the times of new files. @default this machine's */
+  /**
+   * Source of the cluster's wall-clock time, used for the timestamps of new files.
+   *
+   * @default the local clock
+   */
   clock?: WallClock
   store: Pick<ChunkStore, 'put'>
   hashes: HashPool
@@ -39,23 +49,28 @@ export interface PutFileComponents {
   puts: RunningPuts
 }
 
-/** A file that the cluster has committed. Sizes are in bytes. */
+/** Describes a file that the cluster has committed. Sizes are in bytes. */
 export interface PutFileResult
   extends Committed,
     Pick<Ingested, 'cid' | 'sizeBytes' | 'chunks' | 'newBytes'> {
-  /** Where it is now. A folder above it may have been renamed meanwhile. */
+  /**
+   * The file's current path. It can differ from the requested path if a parent folder was renamed
+   * during the put.
+   */
   path: string
-  /** The number by which it can be undone. */
+  /** The change number, for use with `undo`. */
   change: number
   wanted: WantedCopies
 }
 
 /**
- * Resolves when the bytes are durable on enough nodes and the entry is committed. Nothing is put if `source` throws.
- * If the signal aborts after the last byte, the file may be put all the same.
+ * Stores a byte stream as the file at `path`. Resolves once the data is durable on enough nodes and
+ * the entry is committed. If `source` throws, nothing is committed. If the signal aborts after the
+ * last byte, the file may still be committed.
  *
- * @throws RESOURCE_EXHAUSTED without room; ABORTED or ALREADY_EXISTS if the entry has another version than expected;
- * NOT_FOUND without the folder; UNAVAILABLE without a quorum, or with too few copies
+ * @throws RESOURCE_EXHAUSTED if there is not enough free space; ABORTED or ALREADY_EXISTS if the
+ *   entry is not at the expected version; NOT_FOUND if the parent folder does not exist;
+ *   UNAVAILABLE without a quorum, or if too few copies could be stored
  */
 export async function putFile(
   components: PutFileComponents,
@@ -68,12 +83,13 @@ export async function putFile(
   const { version, link, hasRead = false } = options
   const chunking = chunkingOf(options)
 
-  // Refuse early what can't succeed. The commit checks all of it again.
+  // Fail early if the put cannot succeed. The commit repeats all of these checks.
   const view = await metadata.read({ signal, stale: hasRead })
   const at = options.exactly
     ? { place: placeOf(path), path: plainPath(path) }
     : destinationOf(view, path, options.name ?? '')
-  // A stale replica may not have the version yet.
+  // Skip the version check after a stale read, because the replica may not have the expected
+  // version yet.
   if (version !== undefined && !hasRead) checkVersion(view, at.place, version)
   const room = roomAt(view, at.place, { isPart: isUploadPath(at.path), caller })
   const limits = { ...room, link }
@@ -123,7 +139,10 @@ export async function putFile(
   }
 }
 
-/** Cuts and hashes bytes. The write decides which blocks this node stores. */
+/**
+ * Creates an `Ingest` that only chunks and hashes data, because the write decides which blocks this
+ * node stores.
+ */
 export function ingestOf(
   components: Pick<PutFileComponents, 'store' | 'hashes' | 'slabs'>,
   chunking: Chunking,
@@ -138,7 +157,11 @@ interface FileIdentity {
   sha256?: Uint8Array | undefined
 }
 
-/** The entry of the only file of a put. @param own the attributes of its source */
+/**
+ * Builds the namespace entry to commit for one file of a put.
+ *
+ * @param own the attributes of the source file
+ */
 export function fileItem(
   { cid, sizeBytes, sha256 }: FileIdentity,
   place: Place,
@@ -159,13 +182,18 @@ export function fileItem(
   return { place, content, attributes: attributesOfPut(own, options), parents, expected, ttlMs }
 }
 
-/** @param own the attributes of the source */
+/**
+ * Merges the source's attributes with those given in the options. Unless the options specify an
+ * owner, an existing entry keeps its owner.
+ *
+ * @param own the attributes of the source
+ */
 export function attributesOfPut(
   own: PosixAttributes,
   { attributes: given }: PutOptions,
 ): PosixAttributes {
   const all = { ...own, ...given }
-  // The owner of a local file must not take a file of the drive away from somebody else.
+  // The owner of a local file must not take over a file in the drive that belongs to another user.
   const keepsOwner = given?.uid === undefined && given?.gid === undefined
   return keepsOwner ? { ...all, mode: all.mode | OWNER_IF_NEW } : all
 }

@@ -1,6 +1,7 @@
 /**
- * Puts the objects of programs. A small one needs no round to the quorum before its commit, and shares its write and its
- * command with others. These are then one change for `undo`, so this is not for files that people put.
+ * Stores S3 objects. A small object skips the quorum read before its commit, and shares a write and
+ * a command with other small objects. A batch counts as a single change for `undo`, which makes
+ * this path unsuitable for files that users upload themselves.
  */
 
 import { DpsError, nowNs, raceSignal, toDpsError } from '../../base/index.js'
@@ -13,18 +14,27 @@ import { fileItem, type PutFileComponents, putFile } from './put-file.js'
 import { checkRoom, roomAt } from './quotas.js'
 import type { PutFileOptions } from './types.js'
 
-/** For a file up to this size, its write and its command cost far more than its bytes. */
+/**
+ * Maximum size, in bytes, of an object that takes the batched path. Up to this size, the overhead
+ * of a write and a command far exceeds the cost of the data.
+ */
 const SMALL_BYTES_MAX = 64 * 1024
 
 /**
- * Decides where and how an object is stored. It may be called twice, and may rely only on the rules that `basisOf` covers.
- * If it throws on an old state, it is asked again with the current one.
+ * Decides where and how an object is stored. The function may be called twice, and may depend only
+ * on the state that `basisOf` covers. If it throws on a stale view, it is called again with a
+ * current one.
  */
 export type PlanObject = (
   view: View,
 ) => Pick<PutFileOptions, 'version' | 'parents' | 'details'> & { path: string }
 
-/** Like {@link putFile}, and with the errors of `plan`. @returns the version of the object */
+/**
+ * Stores an object at the location chosen by `plan`. Fails with the same errors as {@link putFile},
+ * or with an error thrown by `plan`.
+ *
+ * @returns the object's new version number
+ */
 export async function putObject(
   components: PutFileComponents,
   source: AsyncIterable<Uint8Array>,
@@ -35,7 +45,7 @@ export async function putObject(
   const { signal, caller } = call
   const body = await readIfSmall(source)
   if (!(body instanceof Uint8Array)) {
-    // A stream can't be sent twice, so its plan must be current.
+    // A stream cannot be replayed, so it must be planned on the current state.
     const { path, ...options } = plan(await metadata.read({ signal }))
     const put = { exactly: true, hasRead: true, sha256, ...options }
     return (await putFile(components, body, path, put, call)).version
@@ -43,14 +53,15 @@ export async function putObject(
 
   const tree = await smallTree(body, hashes, undefined, sha256?.())
   const file = { cid: tree.cid, sizeBytes: tree.sizeBytes, sha256: tree.digest }
-  /** Has no `await`, so that all decisions are from one state. */
+  /** Plans the write. It is synchronous, so that all decisions are based on the same state. */
   const decide = (view: View, { isStale = false } = {}) => {
     const options = plan(view)
     const place = placeOf(options.path)
     const room = roomAt(view, place, { caller })
     checkRoom(room, body.length)
     const wanted = copiesOfPut(view, policyOfNew(view, place))
-    // The commit doesn't check `min-copies`, and an old state may count copies that are gone.
+    // The commit does not check `min-copies`, and a stale view may count copies that no longer
+    // exist.
     if (isStale && wanted.strictPolicy !== undefined)
       throw new DpsError('FAILED_PRECONDITION', 'the policy needs the current state')
     const item = fileItem(file, place, unsetAttributes('file', nowNs(clock)), options)
@@ -69,7 +80,8 @@ export async function putObject(
     try {
       return await commit(early, basisOf(view, early.item.place.names.slice(0, -1)))
     } catch (error) {
-      // The basis has changed, or something else that a second attempt will report. Nothing was committed.
+      // FAILED_PRECONDITION means that nothing was committed. Either the basis has changed, or the
+      // second attempt will report the cause.
       if (toDpsError(error).code !== 'FAILED_PRECONDITION') throw error
     }
   }
@@ -84,7 +96,12 @@ function unlessRefused<T>(decide: () => T): T | undefined {
   }
 }
 
-/** @returns all bytes of a small stream. Otherwise a stream that has all of them */
+/**
+ * Buffers a stream if it is small enough for the batched path.
+ *
+ * @returns all the data if the stream is small, or otherwise a stream that yields all the data from
+ *   the start
+ */
 async function readIfSmall(
   source: AsyncIterable<Uint8Array>,
 ): Promise<Uint8Array | AsyncIterable<Uint8Array>> {

@@ -1,4 +1,24 @@
-/** Puts a file or a folder of this machine, and reports each entry. */
+/**
+ * Runs one attempt at putting a local file or folder into the namespace, and reports an event for
+ * each entry.
+ *
+ * All entries of the attempt go through a single write, so they form one change for `undo`. The
+ * folder walk does not wait for each commit: entries are added to the write and reported once they
+ * are committed. The number of pending reports is bounded, so a slow consumer applies backpressure
+ * to the walk.
+ *
+ * A folder put is not atomic. If the cluster rejects one entry, that entry is reported as a notice
+ * and counted as failed, and the walk continues. Children are addressed relative to the directory
+ * ID of the top folder, so renaming that folder during the put does no harm. Adding children
+ * changes a folder's modification time, so the time of a newly created folder is restored
+ * afterwards.
+ *
+ * Several mechanisms keep a retry cheap and safe. A file that is unchanged since it was last read,
+ * and that the cluster still has, is not read again. Entries that an earlier attempt committed are
+ * skipped, and entries that someone else has changed since then are not overwritten (see
+ * `repeated-put.ts`). In a cluster of several nodes, very large files save their progress in a
+ * draft.
+ */
 
 import { type EventQueue, toDpsError } from '../../base/index.js'
 import {
@@ -40,10 +60,13 @@ import { attributesOfPut, fileItem, ingestOf } from './put-file.js'
 import { type OwnEntry, planAttempt } from './repeated-put.js'
 import type { ExpectedVersion, PutAdded, PutEvent, PutOptions, PutSummary } from './types.js'
 
-/** Largest number of committed entries whose events wait for the consumer. */
+/** Maximum number of entries whose events are still waiting to be delivered to the consumer. */
 const REPORTS_AHEAD_MAX = 8192
 
-/** A larger file keeps the copies that other nodes have got, if its put is interrupted. */
+/**
+ * Size, in bytes, above which a file is stored through a draft, so that the data already sent to
+ * other nodes survives an interrupted put.
+ */
 const DRAFT_BYTES_MIN = 4 * EXTENT_BYTES
 
 export interface PutRunComponents {
@@ -59,10 +82,10 @@ export interface PutRunComponents {
 export interface PutRunInit {
   options: PutOptions
   view: View
-  /** Set for a further attempt: the log index before the first one. */
+  /** The log index before the first attempt. Set only for a retry. */
   since: number | undefined
   chunking: Chunking
-  /** The copies of each file, according to its policy. */
+  /** The redundancy that the storage policy requires for each file. */
   wanted: WantedCopies
   caller: Caller | undefined
   push: EventQueue<PutEvent>['push']
@@ -74,6 +97,10 @@ export interface PutRunInit {
 type Stored = Ingested & WrittenFile
 type EntryReport = Omit<PutAdded, 'type' | 'version' | 'replaced'>
 
+/**
+ * One attempt at putting a local file or folder. Call `onlyFile` or `folder`, then `end`, and
+ * always call `close` afterwards.
+ */
 export class PutRun {
   readonly progress: ProgressReporter
   readonly #init: PutRunInit
@@ -85,15 +112,17 @@ export class PutRun {
   readonly #metadata: PutRunComponents['metadata']
   /** Path of the file or folder that is being put. */
   #path = ''
-  /** The folder itself, by its directory id, which doesn't change when it is renamed. */
+  /**
+   * The top folder, addressed by its directory ID, which does not change if the folder is renamed.
+   */
   #folder: Place | undefined
   readonly #counts = { file: 0, directory: 0, symlink: 0 }
   #sizeBytes = 0
   #newBytes = 0
-  /** The number of entries that the cluster has refused. */
+  /** Number of entries that the cluster has rejected. */
   #refusals = 0
   #isFinished = false
-  /** The number of copies of the file that has the fewest. */
+  /** The lowest number of copies among all files stored so far. */
   #fewestCopies: number | undefined
 
   constructor(components: PutRunComponents, init: PutRunInit, write: Write) {
@@ -120,6 +149,7 @@ export class PutRun {
     )
   }
 
+  /** Stores and commits a single file, unless an earlier attempt has already done so. */
   onlyFile(local: LocalFile, at: Destination): Promise<void> {
     const { view, since, options } = this.#init
     this.#path = at.path
@@ -139,6 +169,10 @@ export class PutRun {
     await this.#added(addedFile({ ...file, ...committed, path: this.#path }))
   }
 
+  /**
+   * Creates the destination folder if necessary, and recursively adds the contents of the local
+   * folder to the write.
+   */
   async folder({ path: local, stats }: LocalFile, at: Destination): Promise<void> {
     const attributes = attributesOfPut(attributesOf(stats), this.#init.options)
     const { version: expected, ttlMs } = this.#init.options
@@ -171,8 +205,8 @@ export class PutRun {
       (error) => this.#refused(path, error),
     )
     await this.#children(children, place, path)
-    // Adding entries has changed the folder's time, so it is restored. This is not awaited: the
-    // walk continues meanwhile.
+    // Adding entries has changed the folder's modification time, so restore it. This is not
+    // awaited, so that the walk can continue.
     const restored = made.then(async (directoryId) => {
       if (directoryId === undefined) return
       const self = { directoryId, names: [] }
@@ -214,7 +248,10 @@ export class PutRun {
     })
   }
 
-  /** Calls `put` for an entry of a folder, unless an earlier attempt or somebody else has put one there since. */
+  /**
+   * Calls `put` for an entry of a folder, unless an earlier attempt or another writer has stored an
+   * entry at that path since the put began.
+   */
   async #unlessNewer(
     at: Destination,
     own: OwnEntry,
@@ -230,7 +267,7 @@ export class PutRun {
     await (plan.done ? this.#skipped(plan.done, at.path) : put(plan))
   }
 
-  /** Reports an entry that an earlier attempt has put. */
+  /** Reports an entry that an earlier attempt has already stored. */
   #skipped({ kind, fileId, sizeBytes, version }: EntryInfo, path: string): Promise<void> {
     const entry = { ...EMPTY_REPORT, path, kind, version, replaced: true, unchanged: true }
     if (fileId === undefined) return this.#added(entry)
@@ -240,7 +277,10 @@ export class PutRun {
     return this.#added({ ...entry, cid: formatCid(cid), sizeBytes })
   }
 
-  /** Reports the entry once it is committed, without making the caller wait. */
+  /**
+   * Adds an entry to the write and reports it once it is committed. Does not wait for the commit
+   * unless too many reports are pending.
+   */
   async #add(item: PutItem, said: EntryReport, file?: WrittenFile): Promise<void> {
     const { outcome } = await this.#write.add(item, file)
     const told = outcome.then(
@@ -265,8 +305,8 @@ export class PutRun {
 
   /** Waits until everything is committed, closes the transaction, and reports the summary. */
   async end(): Promise<void> {
-    // Reporting a folder may add the entry that restores its time, so this repeats until nothing
-    // is left.
+    // Reporting a folder may add another entry that restores its modification time, so loop until
+    // nothing is pending.
     while (this.#reporting.size > 0) {
       await this.#write.drain()
       await Promise.all(this.#reporting)
@@ -295,13 +335,17 @@ export class PutRun {
     this.#fewestCopies = Math.min(copies, this.#fewestCopies ?? copies)
   }
 
-  /** Call it last. Gives up what wasn't committed. */
+  /** Releases the write and abandons any entries that were not committed. Must be called last. */
   close(): void {
     this.progress.end()
     this.#write.close()
   }
 
-  /** @param add adds the entry to the write */
+  /**
+   * Stores a local file's data, through a draft if the file is large.
+   *
+   * @param add adds the stored file's entry to the write
+   */
   async #put(
     local: LocalFile,
     { place, path }: Destination,
@@ -311,7 +355,8 @@ export class PutRun {
     const { signal } = this.#init
     const write = this.#write
     const sizeBytes = Number(local.stats.size)
-    // The file is read again in any case, and this node's store writes no chunk twice.
+    // On a single node a draft gains nothing: a retry rereads the file anyway, and the local store
+    // never writes a chunk twice.
     if (sizeBytes <= DRAFT_BYTES_MIN || writes.nodes().length === 1 || write.wanted.isWhole)
       return await add(await this.#store(local, write.beginFile(), signal))
     const view = await this.#metadata.read({ signal })
@@ -350,7 +395,10 @@ export class PutRun {
     })
   }
 
-  /** Reports one refused entry. Failures of the whole put are thrown by its commits. */
+  /**
+   * Reports that the cluster rejected one entry. Failures of the put as a whole are thrown by its
+   * commits instead.
+   */
   #refused(path: string, error: unknown): undefined {
     if (this.#init.signal.aborted) return undefined
     const { code, message } = toDpsError(error)
@@ -370,13 +418,18 @@ const EMPTY_REPORT = { cid: '', sizeBytes: 0, chunks: 0, newBytes: 0 }
 
 type FileFacts = Pick<Ingested, 'cid' | 'sizeBytes' | 'chunks' | 'newBytes'>
 
+/** Builds the `added` event for a committed file. */
 export function addedFile(file: FileFacts & EntryChange & { path: string }): PutAdded {
   const { path, version, replaced, unchanged, updated } = file
   const flags = { ...(unchanged && { unchanged }), ...(updated && { updated }) }
   return { type: 'added', ...fileReport(file, path), version, replaced, ...flags }
 }
 
-/** What a summary says about redundancy. @param copies those of the file that has the fewest */
+/**
+ * Builds the redundancy fields of a put's summary.
+ *
+ * @param copies the lowest number of copies among the put's files
+ */
 export function copiesSummary(
   writes: Pick<Writes, 'nodes'>,
   { code, copies: wanted }: WantedCopies,

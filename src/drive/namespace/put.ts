@@ -1,4 +1,7 @@
-/** Puts that report events while they run: of a file or folder that the node itself can read, and of a stream. */
+/**
+ * Puts that report progress events while they run. The source is either a file or folder that the
+ * node can read directly, or a stream.
+ */
 
 import { basename, resolve as resolvePath } from 'node:path'
 import {
@@ -38,9 +41,11 @@ export type PutComponents = PutFileComponents &
   PutRunComponents & { uploads: Pick<Uploads, 'receive'>; metadata: Pick<MetadataClient, 'status'> }
 
 /**
- * Puts a file or folder from this node's own file system. Yields the progress, each added entry, and a summary.
+ * Stores a file or folder from this node's local file system. Yields progress events, an event for
+ * each added entry, and a summary.
  *
- * @throws with the reason NEEDS_UPLOAD if this node can't read the source. The caller's process may be able to
+ * @throws an error with the reason NEEDS_UPLOAD if this node cannot read the source. The caller's
+ *   process may be able to read and upload it instead
  */
 export function putPath(
   components: PutComponents,
@@ -85,7 +90,8 @@ export function putPath(
     }
   }
   return streamEvents<PutEvent>(
-    // An unchanged file is not read if the cluster has it, and the cluster may drop it before the commit.
+    // An unchanged file is not read if the cluster already has it, so retry if the cluster drops it
+    // before the commit.
     (push, signal) => repeatIfGone(() => attempt(push, signal)),
     signal,
     components.running,
@@ -102,7 +108,7 @@ function needsUpload(error: unknown): never {
   })
 }
 
-/** {@link putFile} with the events of {@link putPath}. */
+/** Stores a byte stream with {@link putFile}, and yields the same events as {@link putPath}. */
 export function putStream(
   components: PutComponents,
   source: AsyncIterable<Uint8Array>,
@@ -116,10 +122,11 @@ export function putStream(
 }
 
 /**
- * Like {@link putStream}, for a sender that can read its file again. The file gets the same CID, however often its
- * upload was interrupted, unless its draft had no room for all chunks.
+ * Stores a file from a sender that can reread it, saving the progress in a draft, and yields the
+ * same events as {@link putStream}. The file gets the same CID no matter how often the upload was
+ * interrupted, provided that all chunks fit into the draft.
  *
- * @throws like {@link Uploads.receive}
+ * @throws the same errors as {@link Uploads.receive}
  */
 export function putParts(
   components: PutComponents,
@@ -134,7 +141,8 @@ export function putParts(
     const view = await metadata.read({ signal })
     const { place, path: at } = destinationOf(view, path, options.name ?? '')
     const policy = policyOfNew(view, place, options.policy)
-    // Without the right to read, there is no `mtimeNs`, and so the caller learns no CID.
+    // A caller without read permission has no `mtimeNs`, so it never matches an existing file and
+    // cannot learn its CID.
     const { done, ...expected } = planAttempt(
       view,
       { place, path: at },

@@ -1,4 +1,18 @@
-/** Quotas of folders. The commands of the state enforce them. The checks here refuse a file before its bytes are stored. */
+/**
+ * Folder quotas, and the checks that keep a writer from using more space than its quota allows.
+ *
+ * Quotas are enforced by the state machine when a command is applied. By then the file's data has
+ * already been stored, so {@link roomAt} and {@link checkRoom} make the same check in advance and
+ * reject an oversized file early. Passing them does not guarantee that the commit succeeds.
+ *
+ * The replicated state counts only what has been committed, so each node closes two gaps locally.
+ * {@link RunningPuts} limits the total size of the puts that are still in progress.
+ * {@link GarbageBudget} limits how much can be written between garbage collections, because
+ * rejected and aborted writes leave chunks on disk that no quota counts.
+ *
+ * Usage is measured in logical file sizes, before deduplication and replication, so it does not
+ * reveal whether another user has stored the same data.
+ */
 import { DpsError, UPLOADS_FOLDER } from '../../base/index.js'
 import {
   BUDGETS,
@@ -34,27 +48,39 @@ import type { CallOptions } from '../../read/index.js'
 import type { Uncollected } from '../../store/index.js'
 import type { ExpectedVersion, LinkLimit } from './types.js'
 
-/** A part folder with this ending has only the result of an upload, for a client that has lost the answer. */
+/**
+ * Suffix of a part folder that holds only the result of a finished upload, for a client that did
+ * not receive the response.
+ */
 export const ENDED = '.ended'
 
-/** A quota and its use. Sizes are those of the files, before deduplication and without their copies. */
+/**
+ * A quota and its current usage. Sizes are logical file sizes, before deduplication and
+ * replication.
+ */
 export interface QuotaState {
   path: string
-  /** For the current files. Unfinished uploads may have as much again. */
+  /**
+   * Limit, in bytes, for the current files. Unfinished uploads may use the same amount in addition.
+   */
   limitBytes: number
   usedBytes: number
   uploadBytes: number
-  /** The trash and earlier versions. */
+  /** Size, in bytes, of the trash and earlier versions. */
   pastBytes: number
-  /** How large `pastBytes` may become beside the current files. */
+  /** Maximum that `pastBytes` may reach, given the size of the current files. */
   pastLimitBytes: number
-  /** What stays only for sealed states. */
+  /** Size, in bytes, of the files that are retained only for sealed states. */
   historyBytes: number
-  /** Current files, folders and symlinks. */
+  /** Number of current files, folders and symbolic links. */
   entries: number
   entriesLimit: number
 }
 
+/**
+ * Lists and sets folder quotas, reports their usage, and cancels the uploads that count against
+ * them.
+ */
 export class Quotas {
   readonly #metadata: StateClient
 
@@ -62,20 +88,22 @@ export class Quotas {
     this.#metadata = metadata
   }
 
-  /** All quotas, sorted by path. */
+  /** Lists all quotas, sorted by path. */
   async list(options: CallOptions = {}): Promise<QuotaState[]> {
     const found = quotas(await this.#metadata.read(options))
     return found.map(stateOf).sort((a, b) => (a.path < b.path ? -1 : 1))
   }
 
   /**
-   * Returns the figures that `df` shows for a folder, in bytes, by a stale read.
+   * Returns the used and free space of a folder in bytes, as shown by `df`. Reads the local
+   * replica.
    *
    * @param scope the caller's folders, which must contain `folder`
-   * @returns `roomBytes`: what the tightest quota within the scope still allows, or `Infinity`. `usedBytes`: the size of
-   * the files under that quota, so that both add up to its limit, or else of the files below `folder`.
-   * `sharedRoomBytes`: what the quotas above the scope still allow, or `Infinity`. That depends on the files of other
-   * people, so the caller must not get the exact figure
+   * @returns `roomBytes`, the free space under the tightest quota within the scope, or `Infinity`;
+   *   `usedBytes`, the size of the files under that quota (so that the two add up to its limit), or
+   *   under `folder` if there is no quota; and `sharedRoomBytes`, the free space under the quotas
+   *   above the scope, or `Infinity`. `sharedRoomBytes` depends on other users' files, so its exact
+   *   value must not be shown to the caller
    */
   async space(
     folder: DirectoryId,
@@ -97,7 +125,7 @@ export class Quotas {
     }
   }
 
-  /** The size in bytes of all files below a folder, by a stale read. */
+  /** Returns the total size, in bytes, of all files under a folder. Reads the local replica. */
   async sizeOf(folder: DirectoryId): Promise<number> {
     return usageOf(await this.#metadata.read({ stale: true }), folder).files.bytes
   }
@@ -105,8 +133,9 @@ export class Quotas {
   /**
    * Sets the quota of a folder.
    *
-   * @param limitBytes 0 removes the quota
-   * @throws NOT_FOUND if the folder doesn't exist, RESOURCE_EXHAUSTED if too many folders have a quota
+   * @param limitBytes the limit in bytes; 0 removes the quota
+   * @throws NOT_FOUND if the folder does not exist, RESOURCE_EXHAUSTED if too many folders have a
+   *   quota
    */
   async set(
     path: string,
@@ -118,10 +147,11 @@ export class Quotas {
   }
 
   /**
-   * Ends the unfinished uploads that count for a quota in this folder or below it, on all nodes.
+   * Cancels all unfinished uploads to this folder or its subfolders that count against a quota, on
+   * every node.
    *
-   * @returns their number
-   * @throws NOT_FOUND, FAILED_PRECONDITION if the path is no folder
+   * @returns the number of uploads that were cancelled
+   * @throws NOT_FOUND if the path does not exist, FAILED_PRECONDITION if it is not a folder
    */
   async cancelUploads(path: string, options: CallOptions = {}): Promise<number> {
     const view = await this.#metadata.read(options)
@@ -138,14 +168,14 @@ export class Quotas {
         if (directoryId !== undefined && !name.endsWith(ENDED) && isBelow(directoryId))
           inParts.push(name)
     }
-    // The parts aren't in the caller's folders.
+    // Act as the node, because the parts are stored outside the caller's folders.
     const asNode = { ...options, caller: undefined }
     for (const name of inParts) {
       const place = { directoryId: ROOT_DIRECTORY, names: [UPLOADS_FOLDER, name] }
       await this.#metadata
         .execute({ type: 'remove', place, recursive: true }, asNode)
         .catch((error) => {
-          // It has ended meanwhile.
+          // The upload has finished in the meantime.
           if (!(error instanceof DpsError && error.code === 'NOT_FOUND')) throw error
         })
     }
@@ -167,23 +197,34 @@ function stateOf({ path, limitBytes, usage }: QuotaInfo): QuotaState {
   }
 }
 
-/** How large a file may become. The command that adds it checks this again. */
+/**
+ * The space that quotas leave for a new file. The command that commits the file checks the quotas
+ * again.
+ */
 export interface Room extends ScopeOptions {
-  /** `Infinity` if no quota applies. */
+  /** Maximum size of the file in bytes, or `Infinity` if no quota applies. */
   bytes: number
-  /** The error for a larger file. */
+  /** The error to throw if the file exceeds `bytes`. */
   problem: DpsError | undefined
-  /** The quotas that apply, the nearest first. */
+  /** The quotas that apply, innermost first. */
   quotas?: readonly QuotaInfo[]
 }
 
-/** The existing folder in which a file at this place counts. */
+/**
+ * Returns the nearest existing ancestor folder of a place, which is the folder that a file there is
+ * charged to.
+ */
 export function folderOfPlace(view: View, place: Place): DirectoryId {
   const above = { ...place, names: place.names.slice(0, -1) }
   return nearestFolder(view, above).directoryId ?? place.directoryId
 }
 
-/** @param options.isPart true for a part of an upload, which counts as an upload and not as a file */
+/**
+ * Computes how large a file at `place` may be under the quotas that apply there.
+ *
+ * @param options.isPart true for a part of an upload, which counts against the budget for uploads
+ *   rather than the one for files
+ */
 export function roomAt(
   view: View,
   place: Place,
@@ -195,14 +236,15 @@ export function roomAt(
   if (above.length === 0) return room
   const scope = scopeOfCaller(view, caller)
   const replacedBytes = sizeAt(view, place)
-  // The quota counts the announced size of an upload already.
+  // The declared size of an upload has already been charged to the quota.
   const { files, reservedBytes = 0 } = usageOf(view, folder)
   const ownBytes = isPart ? Math.max(0, reservedBytes - files.bytes) : 0
   const keepsPast = !isPart && undoWindows(view).windowMs(folder) > 0
   for (const quota of above) {
     for (const budget of BUDGETS) {
       if (!budget.kinds.includes(isPart ? 'uploads' : 'files')) continue
-      // The folder may be too large already. A smaller file can still replace a larger one.
+      // The folder may already be over its quota, but a smaller file can still replace a larger
+      // one.
       const leftBytes = Math.max(
         0,
         limitOf(budget, quota.limitBytes).bytes - usedOf(budget, quota.usage).bytes,
@@ -216,22 +258,31 @@ export function roomAt(
   return room
 }
 
-/** The size of the file that the new one replaces. */
+/** Returns the size, in bytes, of the existing file at `place`, or 0 if there is none. */
 export function sizeAt(view: View, place: Place): number {
   try {
     return statEntry(view, place).sizeBytes
   } catch {
-    // There is none yet.
+    // The file does not exist yet.
     return 0
   }
 }
 
-/** @throws RESOURCE_EXHAUSTED if the file is too large for the folders above it */
+/**
+ * Checks that a file of the given size fits into the available space.
+ *
+ * @throws RESOURCE_EXHAUSTED if the file would exceed the quota of a folder that contains it
+ */
 export function checkRoom({ bytes, problem }: Room, sizeBytes: number): void {
   if (problem !== undefined && sizeBytes > bytes) throw problem
 }
 
-/** @throws RESOURCE_EXHAUSTED if there is no room for the file, or for its upload beside the other unfinished ones */
+/**
+ * Checks that an upload of the given size fits within the quotas, both as a finished file and
+ * alongside the other unfinished uploads.
+ *
+ * @throws RESOURCE_EXHAUSTED if it would exceed a quota
+ */
 export function checkReservation(
   view: View,
   place: Place,
@@ -246,7 +297,10 @@ export function checkReservation(
   if (full !== undefined) throw folderFull(full, UPLOADS_BUDGET, room)
 }
 
-/** Ends a stream of unknown length with an error as soon as it is too long. */
+/**
+ * Passes a stream of unknown length through, calling `check` with the running total and the size of
+ * each piece. `check` throws to fail the stream as soon as it becomes too long.
+ */
 export async function* within(
   source: AsyncIterable<Uint8Array>,
   check: (sizeBytes: number, moreBytes: number) => void,
@@ -259,16 +313,24 @@ export async function* within(
   }
 }
 
-/** Far above ordinary use, because garbage collection runs every few minutes while files change. */
+/**
+ * Multiple of its limit that a folder or link may write between garbage collections. This is far
+ * above normal use, because garbage collection runs every few minutes while files are changing.
+ */
 const GARBAGE_FACTOR = 10
-/** A smaller limit counts as this one. */
+/** Lower bound, in bytes, for the limit from which a garbage budget is computed. */
 const GARBAGE_LIMIT_BYTES_MIN = 1024 * 1024
-/** For the manifest and the records of even the smallest write. */
+/**
+ * Minimum number of bytes charged per write, to account for the manifest and records that even the
+ * smallest write creates.
+ */
 const WRITE_BYTES_MIN = 1024
 
 /**
- * Bounds the garbage of a folder with a quota, and of a link. The state doesn't count refused and aborted writes, nor
- * dropped versions, but their chunks stay until garbage collection. So each node accepts only a multiple of the limit until then.
+ * Limits how much garbage can accumulate through a folder with a quota, or through a link. Quotas
+ * do not count rejected writes, aborted writes or deleted versions, but their chunks stay on disk
+ * until garbage collection. Each node therefore accepts only a fixed multiple of the limit between
+ * collections.
  */
 export class GarbageBudget {
   readonly #uncollected: Pick<Uncollected, 'add' | 'bytesOf'>
@@ -278,10 +340,10 @@ export class GarbageBudget {
   }
 
   /**
-   * Counts bytes before they are stored. Bytes that the cluster has already count too, because otherwise the count
-   * would reveal that it has them.
+   * Charges bytes to the budget before they are stored. Data that the cluster already has is
+   * charged too, because the budget would otherwise reveal that the cluster has it.
    *
-   * @throws RESOURCE_EXHAUSTED if the budget is used up. Nothing is counted then
+   * @throws RESOURCE_EXHAUSTED if the budget is exhausted, in which case nothing is charged
    */
   take({ quotas = [], link }: GarbageBudgetLimits, sizeBytes: number): void {
     const accounts = quotas.map(({ directoryId, limitBytes }) => ({
@@ -300,12 +362,15 @@ export class GarbageBudget {
     for (const { name } of accounts) this.#uncollected.add(name, sizeBytes)
   }
 
-  /** Like {@link take}, for a whole write, which counts as at least 1 KiB. */
+  /** Charges a whole write to the budget, with a minimum of 1 KiB. See {@link take}. */
   takeWrite(limits: GarbageBudgetLimits, sizeBytes = 0): void {
     this.take(limits, Math.max(sizeBytes, WRITE_BYTES_MIN))
   }
 
-  /** Ends a stream with an error as soon as {@link take} refuses its bytes. */
+  /**
+   * Charges a stream's data to the budget as it is read, and fails the stream as soon as
+   * {@link take} rejects it.
+   */
   within(
     limits: GarbageBudgetLimits,
     source: AsyncIterable<Uint8Array>,
@@ -320,18 +385,25 @@ interface GarbageBudgetLimits extends Pick<Room, 'quotas'> {
 
 const sendFewer = () => 'send fewer files at a time'
 
-/** The bytes of the puts that run on this node. The state counts them only when they are committed. */
+/**
+ * Tracks the bytes of the puts that are in progress on this node, because the replicated state
+ * counts them only once they are committed.
+ */
 export class RunningPuts {
-  /** By the folder with the quota. */
+  /** Bytes in progress, by the ID of the folder that has the quota. */
   readonly #bytes = new Map<DirectoryId, number>()
 
-  /** Returns the counter of one put. Set it to 0 when the put has ended. It throws RESOURCE_EXHAUSTED. */
+  /**
+   * Returns a function through which one put reports its current size. The function throws
+   * RESOURCE_EXHAUSTED if the running puts together exceed a quota. Call it with a size of 0 when
+   * the put has finished.
+   */
   counter(): (room: Room, sizeBytes: number) => void {
     let countedBytes = 0
     return ({ quotas = [], scope }, sizeBytes) => {
       const moreBytes = sizeBytes - countedBytes
       const sumOf = ({ directoryId }: QuotaInfo) => (this.#bytes.get(directoryId) ?? 0) + moreBytes
-      // The files of a folder that is too large already can be replaced by smaller ones.
+      // In a folder that is already over its quota, files can still be replaced by smaller ones.
       const full = quotas.find(
         (quota) =>
           moreBytes > 0 && sumOf(quota) > Math.max(quota.limitBytes, quota.usage.files.bytes),

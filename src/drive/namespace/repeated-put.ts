@@ -1,6 +1,7 @@
 /**
- * A put that is repeated after a cut doesn't know what its earlier attempts have committed. It names the position at which
- * it began, and replaces nothing that has changed since. See docs/decisions/0135-drafts.md.
+ * Makes it safe to retry a put after an interruption. A retry does not know what the earlier
+ * attempts have committed, so it supplies the log position at which the put began, and does not
+ * replace anything that has changed since then. See docs/decisions/0135-drafts.md.
  */
 import { DpsError } from '../../base/index.js'
 import {
@@ -16,10 +17,18 @@ import { folderOfPlace } from './quotas.js'
 import { entryAt } from './sync-plan.js'
 import type { ExpectedVersion, RepeatedPut } from './types.js'
 
-/** What a put stores. An entry that equals it is taken for the work of an earlier attempt. */
+/**
+ * Identifies the file or link that a put is storing. A newer entry that matches it is assumed to
+ * come from an earlier attempt.
+ */
 export type OwnEntry = { sizeBytes: number; mtimeNs: bigint | undefined } | { target: string }
 
-/** Returns the log index at which a repeated put began. @throws ABORTED if versions can't be compared with it */
+/**
+ * Returns the log index at which a retried put began, or undefined if the put is not a retry.
+ *
+ * @throws ABORTED if the cluster was rolled back or replaced, so that versions can no longer be
+ *   compared with that index
+ */
 export function beginningOf(
   metadata: Pick<MetadataClient, 'status'>,
   view: View,
@@ -33,10 +42,14 @@ export function beginningOf(
 }
 
 /**
- * @param options.since from {@link beginningOf}
- * @param options.version the one that the user expects
- * @returns `done`: the entry, if an earlier attempt has put it. Otherwise the version that the commit must expect
- * @throws ALREADY_EXISTS if another entry has come there since
+ * Decides how one attempt of a put should handle an entry, given what is currently at its
+ * destination.
+ *
+ * @param options.since the log index returned by {@link beginningOf}
+ * @param options.version the version that the user expects to replace
+ * @returns the existing entry as `done` if an earlier attempt has stored it, or otherwise the
+ *   version that the commit must expect
+ * @throws ALREADY_EXISTS if a different entry has appeared at the destination since the put began
  */
 export function planAttempt(
   view: View,
@@ -49,7 +62,8 @@ export function planAttempt(
   if (entry !== undefined && entry.version > since && isEqual(entry, own)) return { done: entry }
   if (version !== undefined || entry === undefined) return { version: version ?? 0 }
   let isNewer = entry.version > since
-  // The files of a folder that was moved here keep their versions.
+  // Also check the parent folders, because the files in a folder that was moved here keep their old
+  // versions.
   for (let id = folderOfPlace(view, place); id !== ROOT_DIRECTORY && !isNewer; ) {
     const folder = readDirectory(view, id)
     if (folder === undefined) break

@@ -1,8 +1,10 @@
 /**
- * Uploads that continue at the byte where they were interrupted, as in tus 1.0 (https://tus.io/protocols/resumable-upload).
+ * Uploads that resume at the byte where they were interrupted, as in tus 1.0
+ * (https://tus.io/protocols/resumable-upload).
  *
- * The bytes become the parts of a part folder, each named by its offset. A part is committed only if that name is free.
- * So the parts have no gaps and don't overlap, whichever nodes get the requests.
+ * The data is stored as parts in a part folder, each named after its offset. A part is committed
+ * only if its name is not taken yet, so the parts never have gaps or overlaps, regardless of which
+ * nodes handle the requests.
  */
 
 import { createHash, type Hash, randomUUID } from 'node:crypto'
@@ -54,16 +56,22 @@ import { destinationOf } from './paths.js'
 import { checkReservation, ENDED } from './quotas.js'
 import type { ExpectedVersion } from './types.js'
 
-/** After a crash, at most this much must be sent again. The default chunks change their size only at multiples of it. */
+/**
+ * Size of a part in bytes, and thus the most that has to be resent after a crash. The default chunk
+ * size changes only at multiples of this size.
+ */
 const PART_BYTES = EXTENT_BYTES
-/** Limits the memory for joining them. */
+/** Maximum number of parts per upload. It bounds the memory needed to join them. */
 const PARTS_MAX = 100_000
-/** An upload can be continued for a day. With the hour more, few parts have to renew that time. */
+/**
+ * Time to live of an upload. An upload can be resumed for a day, and the extra hour means that few
+ * parts have to renew the expiry.
+ */
 const TTL_MS = DAY_MS + HOUR_MS
 
 export interface NewUpload extends ExpectedVersion {
   path: string
-  /** Name of the file if the path is a directory. */
+  /** File name to use if `path` is a directory. */
   name?: string
   sizeBytes: number
   /** @default 'default' */
@@ -72,13 +80,13 @@ export interface NewUpload extends ExpectedVersion {
 }
 
 export interface UploadState {
-  /** Random. Only the sender knows it. */
+  /** Random upload ID that is known only to the sender. */
   id: string
   sizeBytes: number
-  /** Number of bytes that need not be sent again. */
+  /** Number of bytes already stored, which is the offset at which the upload resumes. */
   storedBytes: number
   expires: Date
-  /** The new entry, once the upload has ended. */
+  /** The resulting file. Set once the upload has finished. */
   put?: { path: string; version: number; cid: CID }
 }
 
@@ -87,28 +95,41 @@ export interface UploadChecksum {
   digest: Uint8Array
 }
 
-/** An upload in one view of the state. */
+/** An upload as seen in one view of the replicated state. */
 interface Upload {
   view: View
   record: ResumableUpload
   state: UploadState
-  /** Undefined once the upload has ended. */
+  /** The upload's part folder, or undefined once the upload has finished. */
   unfinished: ReturnType<typeof findPartFolder>
 }
 
-/** All methods throw UNAVAILABLE without a quorum. Except for `create`, they throw NOT_FOUND for an unknown or expired id. */
+/**
+ * Manages resumable (tus) uploads. All methods throw UNAVAILABLE without a quorum, and all except
+ * `create` throw NOT_FOUND for an unknown or expired ID.
+ */
 export class ResumableUploads {
   readonly #components: PartFolderComponents
   readonly #clock: WallClock
   readonly #requests = new LatestRequests()
 
-  /** @param clock the cluster's time */
+  /**
+   * Creates the upload manager.
+   *
+   * @param clock source of the cluster's wall-clock time
+   */
   constructor(components: PartFolderComponents, clock: WallClock = systemClock) {
     this.#components = components
     this.#clock = clock
   }
 
-  /** @throws NOT_FOUND or FAILED_PRECONDITION when the directory doesn't exist, RESOURCE_EXHAUSTED if a quota has no room, ABORTED or ALREADY_EXISTS for another version */
+  /**
+   * Starts an upload and reserves its size in the quota of its destination.
+   *
+   * @throws NOT_FOUND or FAILED_PRECONDITION if the destination directory does not exist;
+   *   RESOURCE_EXHAUSTED if the upload would exceed a quota; ABORTED or ALREADY_EXISTS if the
+   *   destination is not at the expected version
+   */
   async create(init: NewUpload, call: CallOptions = {}): Promise<UploadState> {
     const { sizeBytes, policy = DEFAULT_POLICY, version: expected, attributes } = init
     if (!(sizeBytes <= MAX_CONTENT_BYTES)) {
@@ -135,23 +156,29 @@ export class ResumableUploads {
     return (await this.#find(id, call)).state
   }
 
-  /** Returns where the file will be. */
+  /** Returns the destination path of an upload. */
   async pathOf(id: string, call: CallOptions = {}): Promise<string> {
     return (await this.#find(id, call)).record.path
   }
 
-  /** Returns how far an upload is. If all bytes are there and the file could not be put before, it tries that again. */
+  /**
+   * Returns the progress of an upload. If all data has arrived but committing the file failed
+   * earlier, retries the commit.
+   */
   state(id: string, call: CallOptions = {}): Promise<UploadState> {
     return this.#requests.run(id, () => this.#finishIfWhole(id, call))
   }
 
   /**
-   * Stores the next bytes. After the last one, the file is at its path. If the source fails or the signal aborts, the
-   * bytes until then are kept. A file that arrives with one call gets the CID that `put` would give it.
+   * Appends data to an upload, and commits the file at its path once the last byte is stored. If
+   * the source fails or the signal aborts, the data received so far is kept. A file that is
+   * uploaded in a single call gets the same CID as with `put`.
    *
-   * @param options.checksum of all bytes of the source. With it, they are only kept if all have arrived unchanged
-   * @throws ABORTED if other bytes are next, or if the upload continues on another connection; DATA_LOSS if the bytes
-   * have another checksum; DEADLINE_EXCEEDED if the source is silent for a minute
+   * @param options.checksum checksum of all the data in `source`. If it is given, the data is kept
+   *   only if all of it arrives intact
+   * @throws ABORTED if `offset` is not the upload's current offset, or if the upload is resumed on
+   *   another connection; DATA_LOSS if the checksum does not match; DEADLINE_EXCEEDED if the source
+   *   sends no data for a minute
    */
   append(
     id: string,
@@ -170,7 +197,8 @@ export class ResumableUploads {
       const body = new InterruptibleBody(source, sizeBytes - offset, signal)
       const isCut = offset === 0 && sizeBytes > PART_BYTES && checksum === undefined
       const whole = isCut ? createHash('sha256') : undefined
-      // What has arrived is stored, and put if it is all, also when the client has gone.
+      // Even if the client has disconnected, store the data that has arrived, and commit the file
+      // if it is complete.
       const { caller } = call
       let at = offset
       while (await body.hasMore()) {
@@ -186,7 +214,10 @@ export class ResumableUploads {
     })
   }
 
-  /** Forgets an upload. If it has ended, its file stays. */
+  /**
+   * Deletes an upload and its parts. If the upload has already finished, the resulting file is
+   * kept.
+   */
   remove(id: string, call: CallOptions = {}): Promise<void> {
     return this.#requests.run(id, async () => {
       const { unfinished } = await this.#find(id, call)
@@ -194,7 +225,11 @@ export class ResumableUploads {
     })
   }
 
-  /** @returns the size of the part in bytes */
+  /**
+   * Stores one part at the given offset, and extends the upload's expiry if necessary.
+   *
+   * @returns the size of the part in bytes
+   */
   async #putPart(
     { state, unfinished }: Upload,
     offset: number,
@@ -225,7 +260,10 @@ export class ResumableUploads {
     }
   }
 
-  /** Goes on when the client has gone. After a crash it can be repeated, and then makes the same content. */
+  /**
+   * Joins the parts and commits the file if all data has arrived. Continues even if the client
+   * disconnects. It is safe to repeat after a crash, and then produces the same file.
+   */
   async #finishIfWhole(id: string, { caller }: CallOptions): Promise<UploadState> {
     const { view, record, state, unfinished } = await this.#find(id, {})
     if (unfinished === undefined || state.storedBytes < state.sizeBytes) return state
@@ -249,12 +287,14 @@ export class ResumableUploads {
     const joined = await this.#components.namespace.join({ ...item, ...how }, files, { caller })
     const { cid, version, path = record.path } = joined
 
-    // The file exists now, so the client mustn't get an error. An upload that stays here expires later.
+    // The file now exists, so a failed cleanup must not fail the request. A leftover upload expires
+    // later.
     const about = { details: () => encodeUpload({ ...record, path, version, fileId: cid.bytes }) }
     const result = { id: hashedId(id) + ENDED, view, file: item.place, about, ttlMs: HOUR_MS }
     const forget = async () => {
       await createPartFolder(this.#components, result, call)
-      // In a folder that a locked history keeps, the only part would keep its content private.
+      // Remove a single part first. It has the same CID as the file, and would keep the file
+      // private if a locked history retained the folder.
       if (parts.length === 1)
         await removePart(this.#components, `${hashedId(id)}/${parts[0]!.name}`, call)
       await removePart(this.#components, hashedId(id), call)
@@ -263,7 +303,11 @@ export class ResumableUploads {
     return { ...state, expires: new Date(this.#clock.now() + HOUR_MS), put: { path, version, cid } }
   }
 
-  /** Removes an upload of which a person has removed a part. @returns the error for its client */
+  /**
+   * Deletes an upload that can no longer be completed because a user has removed one of its parts.
+   *
+   * @returns the error to report to the upload's client
+   */
   async #giveUp(id: string, call: CallOptions): Promise<DpsError> {
     await removePart(this.#components, hashedId(id), call)
     return uploadGone()
@@ -301,7 +345,9 @@ async function* hashed(source: AsyncIterable<Uint8Array>, hash: Hash): AsyncGene
   }
 }
 
-/** The whole body as one part, which fails unless all bytes have arrived unchanged. */
+/**
+ * Yields the whole body as one part, and throws unless all of it arrived and matches the checksum.
+ */
 async function* checked(body: InterruptibleBody, { algorithm, digest }: UploadChecksum) {
   const hash = createHash(algorithm)
   yield* hashed(body.take(Infinity), hash)

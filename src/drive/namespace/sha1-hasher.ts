@@ -1,6 +1,7 @@
 /**
- * Computes the SHA-1 of files that lack one, when a client needs it. Each content is read once, and a cold one only on
- * request. See docs/decisions/0155.
+ * Computes missing SHA-1 hashes of files on demand, when a client needs them. Each file is read
+ * once, and files in cold storage are read only if that is explicitly requested. See
+ * docs/decisions/0155.
  */
 import { createHash } from 'node:crypto'
 import { posix } from 'node:path'
@@ -16,9 +17,12 @@ import {
 import type { FilesService } from '../../sharing/index.js'
 import type { ListPathOptions, PathInfo } from './types.js'
 
-/** Files that are read at once for one person. */
+/** Number of files that are read concurrently for each user. */
 const FILES_AT_ONCE = 2
-/** Hashes are committed after so many bytes, so a restart repeats little. */
+/**
+ * Number of bytes to hash before committing the results, so that little work is repeated after a
+ * restart.
+ */
 const BATCH_BYTES = 256 * 2 ** 20
 
 export interface Sha1HasherComponents {
@@ -29,19 +33,23 @@ export interface Sha1HasherComponents {
 }
 
 export interface Sha1Options {
-  /** Nobody waits for the files of another person. */
+  /**
+   * The user who needs the hashes. Each user has a separate queue, so nobody waits for another
+   * user's files.
+   */
   person: string
   scope: Scope | undefined
-  /** Downloads cold files from their vault. */
+  /** Whether to download files in cold storage from their vault in order to hash them. */
   readsCold: boolean
 }
 
-/** A file that got no SHA-1. */
+/** A file whose SHA-1 could not be computed, and the reason. */
 export interface Unhashed {
   path: string
   why: 'cold' | 'unreadable'
 }
 
+/** Computes missing SHA-1 hashes on demand and stores them in the files' namespace entries. */
 export class Sha1Hasher {
   readonly #components: Sha1HasherComponents
   readonly #people = new Map<
@@ -54,10 +62,10 @@ export class Sha1Hasher {
   }
 
   /**
-   * Gives a SHA-1 to the file, or to the files directly in the folder. The work goes on if the caller stops waiting, and
-   * a later call joins it.
+   * Computes the missing SHA-1 of a file, or of the files directly inside a folder. The job keeps
+   * running if the caller stops waiting, and a later call with the same arguments joins it.
    *
-   * @returns the first file that is left without one
+   * @returns the first file that still has no SHA-1, if any
    * @throws UNAVAILABLE without a quorum
    */
   complete(path: string, options: Sha1Options): Promise<Unhashed | undefined> {
@@ -128,7 +136,11 @@ export class Sha1Hasher {
   }
 }
 
-/** Reads a whole content, and closes it. @param type an algorithm of `node:crypto` */
+/**
+ * Reads an open file to the end, closes it and returns its digest.
+ *
+ * @param type the name of a hash algorithm in `node:crypto`
+ */
 export async function hashContent(
   content: Awaited<ReturnType<FilesService['open']>>,
   type: string,

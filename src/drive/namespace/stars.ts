@@ -1,4 +1,7 @@
-/** The stars of the calling person, by path. The state has them by the ids of entries, so they follow moves. */
+/**
+ * Path-based access to the calling user's starred entries. The replicated state stores stars by
+ * entry ID, so they follow moves.
+ */
 import { DpsError, yieldEvery } from '../../base/index.js'
 import {
   checkStarsFit,
@@ -23,10 +26,16 @@ import type { CallOptions } from '../../read/index.js'
 import { pathInfo } from './paths.js'
 import type { PathInfo } from './types.js'
 
-/** Paths that are looked up before other work gets its turn. Deep ones need many reads. */
+/**
+ * Number of paths to look up before yielding to the event loop. A deeply nested path takes many
+ * reads.
+ */
 const PATHS_PER_TURN = 32
 
-/** The entries that the caller has marked as favorites. A star follows its entry through moves. */
+/**
+ * Lists and changes the entries that the caller has starred as favorites. A star follows its entry
+ * when the entry is moved.
+ */
 export class Stars {
   readonly #metadata: StateClient
 
@@ -34,7 +43,10 @@ export class Stars {
     this.#metadata = metadata
   }
 
-  /** Leaves out entries that were removed, or have left the scope. They have their stars again when they come back. */
+  /**
+   * Lists the caller's starred entries in pages. Entries that were removed or have left the scope
+   * are omitted, but keep their stars if they come back.
+   */
   async *list({ scope, ...call }: CallOptions & ScopeOptions = {}): AsyncGenerator<PathInfo[]> {
     const view = await this.#metadata.read(call)
     const { stars, folders } = starsOf(view, call)
@@ -51,10 +63,10 @@ export class Stars {
   }
 
   /**
-   * Changes all stars or none.
+   * Stars or unstars the given paths atomically.
    *
-   * @throws NOT_FOUND if a path to be starred doesn't exist, INVALID_ARGUMENT if it is the root, RESOURCE_EXHAUSTED
-   * with too many stars
+   * @throws NOT_FOUND if a path to be starred does not exist, INVALID_ARGUMENT if it is the root,
+   *   RESOURCE_EXHAUSTED if the user would have too many stars
    */
   async set(paths: readonly string[], isStarred: boolean, call: CallOptions = {}): Promise<void> {
     const view = await this.#metadata.read(call)
@@ -64,7 +76,7 @@ export class Stars {
     if (isStarred)
       for await (const path of inTurns([...wanted], call)) added.push(starAt(view, path))
     checkStarsFit(added)
-    // Nobody can remove a star that isn't listed, so those make room.
+    // The user cannot remove stars that are not listed, so evict those when the limit is reached.
     const isFull = !starsFit([...stars, ...added])
     const removed: number[] = []
     for await (const star of inTurns(stars, call)) {
@@ -75,7 +87,10 @@ export class Stars {
   }
 }
 
-/** The folders are those of the person. A token of the person may have fewer. */
+/**
+ * Returns the calling user's stars and the folders that the user can access. The token that the
+ * user is calling with may cover fewer folders.
+ */
 function starsOf(view: View, { caller }: CallOptions) {
   const person = personOf(view, caller)
   return {
@@ -93,7 +108,10 @@ function starAt(view: View, path: string): Star {
   return { id, isDirectory: kind === 'directory', directoryId: folder.id, name }
 }
 
-/** Undefined if the entry isn't in these folders any more. */
+/**
+ * Returns the current path of a starred entry, or undefined if the entry is no longer within
+ * `folders`.
+ */
 function pathOf(view: View, star: Star, folders: Scope | undefined): string | undefined {
   const { id, isDirectory, directoryId, name } = star
   const inside = (path: string | undefined) => (path && isInScope(folders, path) ? path : undefined)
@@ -101,7 +119,8 @@ function pathOf(view: View, star: Star, folders: Scope | undefined): string | un
     currentPathOf(view, { id, name, kind: isDirectory ? 'directory' : 'file' }, directoryId),
   )
   if (own !== undefined || isDirectory) return own
-  // Many editors save by renaming a new file over the old one, which ends the old id.
+  // Fall back to the name, because many editors save by renaming a new file over the old one, which
+  // changes the ID.
   if (entryIn(view, directoryId, name)?.kind !== 'file') return undefined
   return inside(pathAt(view, { directoryId, names: [name] }))
 }

@@ -1,4 +1,7 @@
-/** Compares what a sync client has seen with the state, before anything is stored. The commands check the versions again. */
+/**
+ * Validates the IDs and versions that a sync client has seen against the current state, before any
+ * data is stored. The commands check the versions again at commit time.
+ */
 import type { CID } from 'multiformats/cid'
 import { DpsError, nowNs, toDpsError, type WallClock } from '../../base/index.js'
 import { cidOfBytes } from '../../content/index.js'
@@ -20,7 +23,12 @@ import {
 } from '../../metadata/index.js'
 import type { FileVersion, SyncChange } from './types.js'
 
-/** Undefined if nothing is there, also because a file is in the way. @throws INVALID_ARGUMENT */
+/**
+ * Returns the entry at the given path components, or undefined if it does not exist or the path
+ * passes through a file.
+ *
+ * @throws INVALID_ARGUMENT if the path is invalid
+ */
 export function entryAt(
   view: View,
   names: readonly string[],
@@ -34,7 +42,13 @@ export function entryAt(
   }
 }
 
-/** The place of a path, by the id of its folder. @throws ABORTED if that folder has another id, INVALID_ARGUMENT */
+/**
+ * Resolves a path to a place that is relative to its parent folder's ID, after checking that the
+ * parent has the expected ID.
+ *
+ * @throws ABORTED if the parent folder has a different ID, INVALID_ARGUMENT for the root or an
+ *   invalid path
+ */
 export function placeIn(view: View, path: string, parentId: number): Place {
   const names = namesOfPath(path)
   const name = names.pop()
@@ -46,7 +60,13 @@ export function placeIn(view: View, path: string, parentId: number): Place {
   throw new DpsError('ABORTED', `${pathOfNames(names)} was moved, removed or replaced`)
 }
 
-/** The place of a new entry, and the entry that it replaces. @throws ABORTED, ALREADY_EXISTS, INVALID_ARGUMENT */
+/**
+ * Validates a change that creates or replaces an entry, and returns its place, its attributes and
+ * the entry that it replaces.
+ *
+ * @throws ABORTED or ALREADY_EXISTS if an ID or version does not match, INVALID_ARGUMENT for an
+ *   invalid change
+ */
 export function planPut(
   view: View,
   {
@@ -72,7 +92,13 @@ export function planPut(
   return { place, expected: version, attributes, replaced }
 }
 
-/** The place and id of an entry that is moved, removed or gets other attributes. @throws ABORTED, NOT_FOUND, INVALID_ARGUMENT */
+/**
+ * Validates a move, removal or attribute change, and returns the place and ID of the affected
+ * entry.
+ *
+ * @throws ABORTED if an ID or version does not match, NOT_FOUND if the entry does not exist,
+ *   INVALID_ARGUMENT for an invalid path
+ */
 export function planEdit(
   view: View,
   { kind, path, parentId, id, version }: SyncChange,
@@ -81,7 +107,8 @@ export function planEdit(
   const place = isRoot ? placeOf(path) : placeIn(view, path, parentId)
   const entry = statEntry(view, place)
   checkId(path, entry, id)
-  // Otherwise a later entry with a guessed version could be changed, and the answer would have the wrong id.
+  // Check the version now. Otherwise a guessed version could match a later entry, and the response
+  // would carry the wrong ID.
   if (entry.kind !== 'directory' || version > entry.version) checkVersion(view, place, version)
   return { place, id: entry.id }
 }
@@ -91,7 +118,12 @@ function checkId(path: string, entry: EntryInfo, id: number | undefined): void {
   throw new DpsError('ABORTED', `${plainPath(path)} was replaced`)
 }
 
-/** @throws ABORTED if the path has another id or version, NOT_FOUND, FAILED_PRECONDITION if it is no file */
+/**
+ * Returns the file at a path, after checking that it has exactly the given ID and version.
+ *
+ * @throws ABORTED if the ID or version differs, NOT_FOUND if the path does not exist,
+ *   FAILED_PRECONDITION if it is not a file
+ */
 export function exactFile(
   view: View,
   { path, id, version }: FileVersion,

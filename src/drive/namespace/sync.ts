@@ -1,4 +1,24 @@
-/** The node's side of two-way sync: changes and reads that name the ids and versions which their client has seen. */
+/**
+ * The server side of two-way sync. It applies a client's changes, and serves file data, chunk lists
+ * and hashes.
+ *
+ * Sync uses optimistic concurrency control. Every change and every file read specifies the IDs and
+ * versions that the client last saw, and fails if they no longer match, so that a client never
+ * overwrites a change that it has not seen. Requests are validated before any data is stored (see
+ * `sync-plan.ts`), and the commands check the versions again when they commit.
+ *
+ * Versions are only comparable within one history of the cluster. A client therefore sends the log
+ * position that it last saw, and its changes are rejected if the cluster has since been rolled back
+ * or replaced.
+ *
+ * The changes in one call are independent of each other, and each has its own outcome. New entries
+ * with the same storage policy share a write, while moves, removals and attribute changes run as
+ * separate, concurrent commands.
+ *
+ * All calls of one sync pass share a change number, so that the pass can be undone as a whole. This
+ * is the only state that this class keeps between calls. It is an in-memory cache, and losing it
+ * merely splits a pass into several changes.
+ */
 
 import { createHash } from 'node:crypto'
 import { setMaxListeners } from 'node:events'
@@ -59,17 +79,29 @@ import type {
 } from './types.js'
 import type { StoredParts, UploadDraft, Uploads } from './uploads.js'
 
-/** The most changes or files of one call, and the most bytes of their contents together. */
+/**
+ * Limits for one call: the maximum number of changes or files, and the maximum total size of their
+ * data in bytes.
+ */
 const ITEMS_MAX = 1000
 const DATA_BYTES_MAX = 4 * 1024 * 1024
-/** A file up to this size is one chunk, as after a put. */
+/** Maximum size, in bytes, of a file that is stored as a single chunk, the same as in a put. */
 const ONE_CHUNK_BYTES = chunkSizeAt(AUTO_CHUNKING, 0)
 const PASS_CHARS_MAX = 128
-/** Passes that are remembered. One that is forgotten continues as another change. */
+/**
+ * Maximum number of sync passes to remember. If a pass is evicted, its remaining calls are recorded
+ * as a separate change.
+ */
 const PASSES_MAX = 10_000
-/** Each move, removal and change of attributes is a command. So many of one call share a write of the log. */
+/**
+ * Number of commands from one call that run concurrently, so that they can share a log write. Each
+ * move, removal and attribute change is one command.
+ */
 const COMMANDS_AT_ONCE = 128
-/** The other files of a call wait this long for one whose holders are silent. */
+/**
+ * Timeout for reading a file whose holders are not responding, which limits how long it delays the
+ * other files in the call.
+ */
 const READ_TIMEOUT_MS = 5000
 const CHUNKS_PAGE = 4096
 const HASHED_BYTES = 4 * 1024 * 1024
@@ -78,18 +110,22 @@ export interface SyncComponents {
   store: Pick<ChunkStore, 'get'>
   hashes: HashPool
   uploads: Pick<Uploads, 'receive' | 'store'>
-  /** The cluster's time, for the times of new files. @default this machine's */
+  /**
+   * Source of the cluster's wall-clock time, used for the timestamps of new files.
+   *
+   * @default the local clock
+   */
   clock?: WallClock
   metadata: Pick<MetadataClient, 'execute' | 'read' | 'status'>
   writes: Pick<Writes, 'begin' | 'loader'>
   files: Pick<FilesService, 'open'>
   garbageBudget: GarbageBudget
   running: RunningOperations
-  /** Peer id of this node, which makes the changes. */
+  /** Peer ID of this node, which is recorded as the author of the changes. */
   peerId: string
 }
 
-/** What the changes of one call share. */
+/** Context shared by all the changes in one call. */
 interface SyncCall extends RequestIds {
   view: View
   clusterId: string
@@ -98,17 +134,18 @@ interface SyncCall extends RequestIds {
   signal: AbortSignal
 }
 
-/** A new entry that waits for its write. */
+/** A new entry that is waiting to be added to a write. */
 interface NewEntry {
   item: Omit<PutItem, 'content'>
-  /** The bytes of a file, or what another entry is. */
+  /** The data for a file, or the description of a folder or symbolic link. */
   content: Uint8Array | PutItem['content']
   settle(outcome: Promise<SyncOutcome>): void
 }
 
 /**
- * All reads are linearizable. Where a call has several changes or files, each one has its own result or error. A change
- * that fails with UNAVAILABLE or DEADLINE_EXCEEDED may have been made. After any other error it was not.
+ * Handles the requests of sync clients. All reads are linearizable. If a call covers several
+ * changes or files, each has its own result or error. A change that fails with UNAVAILABLE or
+ * DEADLINE_EXCEEDED may or may not have been applied. After any other error, it was not applied.
  */
 export class Sync {
   readonly #components: SyncComponents
@@ -121,7 +158,10 @@ export class Sync {
     this.#components = components
   }
 
-  /** Returns the entry at a path, the current position, and whether `seen` is in the past of this cluster or too old to tell. */
+  /**
+   * Returns the entry at a path and the current log position. Also reports whether the position
+   * `seen` is part of this cluster's history (`isInPast`), or is too old to verify (`isForgotten`).
+   */
   async checkFolder(
     path: string,
     { seen, scope, signal }: CallOptions & ScopeOptions & Pick<SyncPass, 'seen'> = {},
@@ -144,15 +184,19 @@ export class Sync {
   }
 
   /**
-   * Makes changes that don't depend on each other.
+   * Applies a batch of independent changes and returns the outcome of each.
    *
-   * @throws ABORTED if `seen` is not in the past, INVALID_ARGUMENT for too many changes or bytes. Nothing has changed then
+   * @throws ABORTED if `seen` is not part of this cluster's history, INVALID_ARGUMENT if there are
+   *   too many changes or bytes. In both cases nothing is changed
    */
   apply(changes: readonly SyncChange[], options: SyncPass & CallOptions): Promise<AppliedChanges> {
     return this.#inPass(options, (call) => {
       checkSize(changes.map(({ data }) => data?.length ?? 0))
       const limit = new Limit(COMMANDS_AT_ONCE)
-      /** By policy. Entries without bytes have a write of their own, so that a full disk doesn't stop them. */
+      /**
+       * New entries, grouped by policy. Folders and links get a separate write, so that a full disk
+       * does not block them.
+       */
       const writes = new Map<string | undefined, NewEntry[]>()
       const outcomes = changes.map(async (change) => {
         const { kind } = change
@@ -177,11 +221,14 @@ export class Sync {
   }
 
   /**
-   * Like {@link apply}, for one file of any size. Nothing is put if `parts` throws, but a draft keeps what has arrived.
+   * Applies a change that stores one streamed file of any size, with the same semantics as
+   * {@link apply}. If `parts` throws, nothing is committed, but a draft keeps the data received so
+   * far.
    *
-   * @param parts ranges are those of the version that is replaced. The change fails with FAILED_PRECONDITION if that
-   * version can't be read now, because the new one would lack these bytes too
-   * @param options.sizeBytes the size that the file will have, if it is known
+   * @param parts the file's data. Ranges refer to the version being replaced. If that version is
+   *   currently unreadable, the change fails with FAILED_PRECONDITION, because the new version
+   *   would be missing the same data
+   * @param options.sizeBytes the final size of the file, if known
    */
   upload(
     change: Omit<SyncChange, 'kind'>,
@@ -193,7 +240,11 @@ export class Sync {
     }))
   }
 
-  /** @throws INVALID_ARGUMENT for too many files or bytes */
+  /**
+   * Reads several small files in full, and returns the data or an error for each.
+   *
+   * @throws INVALID_ARGUMENT if there are too many files or bytes
+   */
   async readFiles(
     files: readonly FileVersion[],
     { signal: given }: CallOptions = {},
@@ -214,7 +265,11 @@ export class Sync {
     return results
   }
 
-  /** Yields at least one page. @throws like {@link exactFile} */
+  /**
+   * Lists the chunks of a file in pages. Yields at least one page, even for an empty file.
+   *
+   * @throws the same errors as {@link exactFile}
+   */
   async *chunks(
     file: FileVersion,
     { signal: given }: CallOptions = {},
@@ -227,9 +282,10 @@ export class Sync {
   }
 
   /**
-   * Reads a file, or its first `sizeBytes`, and returns the SHA-256 of what was read.
+   * Returns the SHA-256 of a file, or of its first `sizeBytes` bytes, by reading the data.
    *
-   * @throws like {@link exactFile}; DATA_LOSS if bytes are lost, UNAVAILABLE if they can't be read now
+   * @throws the same errors as {@link exactFile}; DATA_LOSS if data is lost; UNAVAILABLE if it is
+   *   temporarily unreadable
    */
   async hash(
     file: FileVersion,
@@ -260,7 +316,7 @@ export class Sync {
     if (!this.#isInPast(view, seen)) throw otherPast()
     const before = this.#position(view)
     const { clusterId } = before
-    // The caller is part of the key, so nobody can add to the change of somebody else.
+    // The caller is part of the key, so that nobody can add to another caller's change.
     const key = JSON.stringify([clusterId, callerKey(caller), pass])
     const change = this.#passes.get(key) ?? new SharedChange()
     if (pass !== '') this.#passes.set(key, change)
@@ -273,7 +329,7 @@ export class Sync {
     signal.throwIfAborted()
     const refused = outcomes.find((each) => 'code' in each && each.code === 'UNAUTHENTICATED')
     if (refused !== undefined) throw refused
-    // Without a quorum, this fails the whole call.
+    // Without a quorum, this read fails the whole call.
     const after = await this.#read(signal)
     if (!this.#isInPast(after, before)) {
       throw new DpsError('UNAVAILABLE', 'this node has moved to another cluster meanwhile')
@@ -312,7 +368,9 @@ export class Sync {
     return { id: directoryId, version }
   }
 
-  /** Settles the outcome of each entry. Never rejects. */
+  /**
+   * Stores and commits new entries in one write, and settles the outcome of each. Never rejects.
+   */
   async #putAll(
     entries: readonly NewEntry[],
     policy: string | undefined,
@@ -323,14 +381,15 @@ export class Sync {
       write = await this.#begin(policy ?? DEFAULT_POLICY, call)
       const files = entries.flatMap(({ content }) => (content instanceof Uint8Array ? content : []))
       const stored = await this.#storeAll(files, write, call.signal)
-      // All are added in one turn, so the command that commits them also ends the write.
+      // Add all entries synchronously, so that the command that commits them also finishes the
+      // write.
       for (const [at, { item, content, settle }] of entries.entries())
         settle(commit(write, item, content instanceof Uint8Array ? stored[at]! : content))
       await write.finish()
     } catch (error) {
       const failure = Promise.reject(error)
       failure.catch(() => {})
-      // This doesn't change an outcome that is settled already.
+      // This has no effect on outcomes that are already settled.
       for (const { settle } of entries) settle(failure)
     } finally {
       write?.close()
@@ -387,7 +446,7 @@ export class Sync {
   ): Promise<Uint8Array> {
     const { store } = this.#components
     if (sizeBytes === 0) return new Uint8Array(0)
-    // The only chunk of a file has the hash of the file, so its manifest isn't needed.
+    // A single-chunk file has the same hash as its chunk, so the manifest is not needed.
     const chunk = sha256 && (await getIfIntact(store, sha256, signal))
     if (chunk?.length === sizeBytes) return chunk
     return await this.#reading(cid, signal, (handle) => handle.read(0, sizeBytes, { signal }))
@@ -407,7 +466,8 @@ export class Sync {
         handle.close()
       }
     } catch (cause) {
-      // For a client, NOT_FOUND means that the path is gone.
+      // Report missing data as UNAVAILABLE, because a client takes NOT_FOUND to mean that the path
+      // no longer exists.
       const { code, message } = toDpsError(cause)
       throw code === 'NOT_FOUND' ? new DpsError('UNAVAILABLE', message, { cause }) : cause
     }
@@ -421,7 +481,10 @@ export class Sync {
     return this.#components.metadata.read(signal && { signal })
   }
 
-  /** Each change or file of a call listens to its signal. */
+  /**
+   * Returns the signal for a call, with its listener limit removed because every change or file in
+   * the call listens to it.
+   */
   #signalWith(signal = this.#components.running.signal): AbortSignal {
     setMaxListeners(0, signal)
     return signal
@@ -439,7 +502,10 @@ export class Sync {
 
 const FOLDER = { kind: 'directory' as const }
 
-/** A file that is edited keeps a policy of its own, as in a mount. */
+/**
+ * Returns the storage policy for a synced file. An edited file keeps its own policy if it has one,
+ * as it does in a mount.
+ */
 function policyOf(
   view: View,
   { place }: NewEntry['item'],
@@ -448,7 +514,10 @@ function policyOf(
   return policyOfNew(view, place, ownPolicy(replaced?.kind === 'file' ? replaced : undefined))
 }
 
-/** Adds the entry to the write before it returns. */
+/**
+ * Adds an entry to the write and resolves with its outcome. The entry is added synchronously,
+ * before the first `await`.
+ */
 async function commit(
   write: Write,
   item: NewEntry['item'],
@@ -468,7 +537,11 @@ async function commit(
   return { id: id!, version, ...(file && { cid: file.cid }) }
 }
 
-/** @throws INVALID_ARGUMENT */
+/**
+ * Checks a call against the limits on the number of items and their total size.
+ *
+ * @throws INVALID_ARGUMENT if a limit is exceeded
+ */
 function checkSize(sizesBytes: readonly number[]): void {
   if (sizesBytes.length > ITEMS_MAX) {
     const message = `${sizesBytes.length} entries in one call: the limit is ${ITEMS_MAX}`

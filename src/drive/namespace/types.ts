@@ -1,6 +1,6 @@
 /**
- * Parameters and results of the namespace. Sizes are in bytes, file times in nanoseconds since
- * the epoch.
+ * Parameter and result types of the namespace. Sizes are in bytes, and file timestamps are in
+ * nanoseconds since the epoch.
  */
 import type { CID } from 'multiformats/cid'
 import type { DpsError } from '../../base/index.js'
@@ -10,165 +10,242 @@ import type { CallOptions, ContentHandle } from '../../read/index.js'
 
 export type PathKind = 'file' | 'directory' | 'symlink'
 
-/** One entry of the namespace. */
+/** Describes one file, directory or symbolic link in the namespace. */
 export interface PathInfo {
-  /** Path from the root, without a slash at the end. */
+  /** Absolute path, without a trailing slash. */
   path: string
-  /** Last part of the path; empty for the root. */
+  /** Last component of the path, or an empty string for the root. */
   name: string
   kind: PathKind
-  /** Stays the same through renames and new contents. */
+  /**
+   * Stable entry ID, which does not change when the entry is renamed or its content is modified.
+   */
   id: number
   attributes: Attributes
-  /** The change time, as in stat(2). */
+  /** Time of the last status change, as in stat(2). */
   ctimeNs: bigint
-  /** Grows with every change of the entry, or below a directory. A mutation can require a certain version. */
+  /**
+   * Version number, which increases whenever the entry, or anything under a directory, changes. A
+   * write can be made conditional on it.
+   */
   version: number
-  /** Size of a file. 0 for a directory, unless its size was asked for. */
+  /** Size of a file in bytes. For a directory it is 0, unless folder sizes were requested. */
   sizeBytes: number
-  /** True if a directory holds more than `sizeBytes`, because a limit ended the count. */
+  /**
+   * True if `sizeBytes` is only a lower bound for a directory's size, because counting stopped at a
+   * limit.
+   */
   sizeIsPartial?: boolean
-  /** Only for a file. */
+  /** CID of the file's content. Set only for files. */
   cid?: CID
   /** The SHA-256 of the whole file (32 bytes), if it is known. */
   sha256?: Uint8Array
   /** The SHA-1 of the whole file (20 bytes), if it is known. */
   sha1?: Uint8Array
-  /** Only in listings of a sealed state: the path that the entry has now, unless it was removed. */
+  /**
+   * The entry's current path, unless it has been removed. Set only in listings of a sealed state.
+   */
   currentPath?: string
-  /** Target of a symlink. */
+  /** Target of a symbolic link. */
   target?: string
-  /** Number of entries of a directory. */
+  /** Number of entries in a directory. */
   entries?: number
-  /** When the entry will be removed. Undefined: never. */
+  /**
+   * Time at which the entry expires, in milliseconds since the epoch, or undefined if it never
+   * expires.
+   */
   expiresAtMs?: number
-  /** Only for objects of S3: their metadata, tags, checksum and lock. An encoded `ObjectDetails`. */
+  /**
+   * An encoded `ObjectDetails` with the metadata, tags, checksum and lock of an S3 object. Set only
+   * for S3 objects.
+   */
   details?: Uint8Array
-  /** Where a file is. Undefined unless it was asked for. */
+  /** The nodes that store the file. Set only if requested with the `copies` option. */
   copies?: FileHolders
 }
 
 export interface FileHolders {
-  /** Peer ids of the nodes that have the content. */
+  /** Peer IDs of the nodes that store the file. */
   holders: string[]
-  /** Peer ids of the nodes that are still fetching it, or a part of it. */
+  /** Peer IDs of the nodes that are still fetching all or part of the file. */
   pendingHolders: string[]
-  /** Set for a cold file: the name of the vault that has it. */
+  /** Name of the vault that stores the file. Set only for a file in cold storage. */
   vault?: string
 }
 
-/** The author of a file's content, as far as it is known. */
+/** Who wrote a file's content, as far as that is known. */
 export interface PutAuthor {
-  /** Peer id of the node, `device <id>` or `user <id>`. */
+  /** The author of the write: a node's peer ID, `device <id>` or `user <id>`. */
   putBy?: string
-  /** The person, device, token, key or link. */
+  /** The user, device, token, access key or link that made the write. */
   putActor?: string
 }
 
 export interface PathStat extends PathInfo, FileHolders, PutAuthor {
-  /** The policy of the file, or the one that new files in the folder get. */
+  /** The storage policy of the file or, for a folder, the policy that new files in it get. */
   policy: string
-  /** The path to which the policy was applied: the file itself, or a folder. Undefined if there is none. */
+  /**
+   * Path on which the policy was set, which is either the file itself or a folder. Undefined if no
+   * policy was set.
+   */
   policyFrom?: string
-  /** Set for a file of a sealed state whose content was purged or deleted: says why it can't be read. */
+  /**
+   * Explains why the file cannot be read. Set for a file in a sealed state whose data has been
+   * purged or deleted.
+   */
   notKept?: string
 }
 
 export interface ReadPathOptions extends CallOptions {
-  /** Reads this node's own replica, which may be behind. @default false */
+  /**
+   * Reads from the local replica, which may be out of date.
+   *
+   * @default false
+   */
   stale?: boolean
-  /** The height of a block: reads the state that this block has sealed. @default 0: the current state */
+  /**
+   * Reads the state that was sealed in the history block at this height.
+   *
+   * @default 0 (the current state)
+   */
   at?: number
 }
 
 export interface ListPathOptions extends ReadPathOptions, ScopeOptions {
-  /** The id that the entry at the path must have during the whole listing. ABORTED otherwise. */
+  /**
+   * ID that the listed entry must have throughout the listing. Otherwise the listing fails with
+   * ABORTED.
+   */
   id?: number
-  /** Only entries after this name. */
+  /** Lists only entries whose names sort after this one. */
   after?: string
-  /** The largest number of entries, of all pages together. @default no limit */
+  /**
+   * Maximum total number of entries across all pages.
+   *
+   * @default no limit
+   */
   limit?: number
-  /** Only entries with a higher version. */
+  /** Lists only entries whose version is greater than this. */
   changedSince?: number
-  /** Adds up the files below each directory. In a sealed state, only within limits. */
+  /**
+   * Computes the total size of the files under each directory. In a sealed state the computation is
+   * limited, so sizes may be partial.
+   */
   folderSizes?: boolean
-  /** In the top folder, also lists the buckets that S3 clients have made, with their sizes and paths like `s3://photos`. */
+  /**
+   * When listing the root, also includes the buckets created by S3 clients, with their sizes and
+   * with paths such as `s3://photos`.
+   */
   buckets?: boolean
-  /** Adds the nodes that have each file. */
+  /** Includes the nodes that store each file. */
   copies?: boolean
 }
 
-/** The version that a mutation requires; 0: the path must not exist. */
+/**
+ * Precondition for a write: the version that the entry must have, where 0 means that the path must
+ * not exist.
+ */
 export interface ExpectedVersion {
   version?: number
 }
 
 export interface RepeatedPut {
-  /** Set for a further attempt: where the cluster was before the first one. Entries that have changed since are not replaced. */
+  /**
+   * The cluster's log position before the first attempt. Set it on a retry, so that entries that
+   * have changed since then are not replaced.
+   */
   since?: LogPosition | undefined
 }
 
 export interface PutOptions
   extends Pick<PublishOptions, 'chunkSizeBytes' | 'chunker' | 'forceRead' | 'total'>,
     ExpectedVersion {
-  /** Name of a policy. Without one, or with `default`, the file gets the policy of its folder. */
+  /**
+   * Name of the storage policy. If it is omitted or `default`, the file inherits the policy of its
+   * folder.
+   */
   policy?: string
-  /** Name of the new entry when the path is a directory. @default the source's name */
+  /**
+   * Name of the new entry if the destination path is a directory.
+   *
+   * @default the source's name
+   */
   name?: string
-  /** Attributes that replace those of the source. */
+  /** Attributes that override those of the source. */
   attributes?: Partial<Attributes>
-  /** Milliseconds after which the new entry expires. A folder that exists already stays as it is. */
+  /** Time to live of the new entry, in milliseconds. An existing folder is left unchanged. */
   ttlMs?: number
 }
 
-/** The share link through which a guest uploads, and its limit. */
+/** The share link through which a guest is uploading, with its size limit. */
 export interface LinkLimit {
   id: string
-  /** 0: no limit. */
+  /** The link's upload limit in bytes; 0 means no limit. */
   limitBytes: number
 }
 
 export interface PutFileOptions extends PutOptions {
-  /** True if the path is that of the file itself, even if it ends with a slash or names a folder. */
+  /**
+   * Treats the path as the exact path of the file, even if it ends with a slash or refers to a
+   * folder.
+   */
   exactly?: boolean
-  /** True if the caller has just read the cluster's state, so that the copy of this node is new enough. */
+  /**
+   * Set if the caller has just made a linearizable read, so that the local replica is recent enough
+   * and another one can be skipped.
+   */
   hasRead?: boolean
-  /** Creates missing folders of the path. Needs `exactly`. */
+  /** Creates any missing parent folders. Requires `exactly`. */
   parents?: boolean
-  /** Returns the {@link PathInfo.details} of the file. Called after the last byte was read. */
+  /** Returns the file's {@link PathInfo.details}. Called after the last byte has been read. */
   details?: () => Uint8Array
-  /** Returns the sha2-256 of all bytes, if the source computes it anyway. Called after the last byte was read. */
+  /**
+   * Returns the SHA-256 of the whole file, for a source that computes it anyway. Called after the
+   * last byte has been read.
+   */
   sha256?: (() => Uint8Array) | undefined
-  /** Returns the SHA-1 of all bytes, which the entry then keeps. Called after the last byte was read. */
+  /**
+   * Returns the SHA-1 of the whole file, to be stored in its entry. Called after the last byte has
+   * been read.
+   */
   sha1?: (() => Uint8Array) | undefined
-  /** The link through which a guest sends the file. */
+  /** The share link through which a guest is uploading the file. */
   link?: LinkLimit
-  /** True for a later part of a larger file. Like that file's later extents, it may go to any nodes, and not to this one. */
+  /**
+   * True if the data is a later part of a larger file. Like the later extents of any file, it may
+   * be placed on any nodes, which need not include this one.
+   */
   isContinuation?: boolean
-  /** Called with the number of bytes that were just read. */
+  /** Progress callback, called with the number of bytes just read. */
   onRead?: (sizeBytes: number) => void
 }
 
 export type PutEvent = PublishProgress | PutAdded | PutSummary | Notice
 
-/** One entry, reported when the whole cluster can see it. */
+/** Event for one entry of a put, emitted once the entry is visible to the whole cluster. */
 export interface PutAdded {
   type: 'added'
-  /** Current path. It differs from the requested one when a folder was renamed during the put. */
+  /**
+   * The entry's current path. It differs from the requested path if a parent folder was renamed
+   * during the put.
+   */
   path: string
   kind: PathKind
-  /** CID of a file, else empty. */
+  /** CID of the file, or an empty string for a directory or symbolic link. */
   cid: string
   sizeBytes: number
-  /** Number of the file's chunks. */
+  /** Number of chunks in the file. */
   chunks: number
-  /** Number of the file's bytes that were not stored before. */
+  /** Number of the file's bytes that were not already stored. */
   newBytes: number
   version: number
   replaced: boolean
-  /** True if the entry had this content and these attributes already. */
+  /** True if the entry already had this content and these attributes. */
   unchanged?: boolean
-  /** True if the file has only got another date, policy or expiry. That can't be undone. */
+  /**
+   * True if only the file's modification time, policy or expiry changed. Such an update cannot be
+   * undone.
+   */
   updated?: boolean
 }
 
@@ -176,87 +253,105 @@ export interface PutSummary {
   type: 'summary'
   /** Path of the new file or folder. */
   path: string
-  /** The number of this change, by which it can be undone. */
+  /** The change number, for use with `undo`. */
   change: number
   files: number
   directories: number
   symlinks: number
   sizeBytes: number
   newBytes: number
-  /** Number of entries that could not be put. Each one was reported by a notice. */
+  /** Number of entries that could not be stored. Each of them was reported in a notice. */
   failed: number
-  /** Number of nodes that must fail before a file can't be read: its copies, or its spare slices plus 1. If it differs between files, the smallest number. */
+  /**
+   * Number of nodes that would have to fail to make a file unreadable: its number of copies, or its
+   * number of redundant slices plus 1. If the files differ, this is the minimum.
+   */
   copies: number
-  /** The same number, once all holders have their parts. */
+  /** The value that `copies` will reach once all holders have received their data. */
   copiesWanted: number
-  /** The erasure code of the files, like `4+2`. Small files have whole copies at first. */
+  /**
+   * The erasure code used for the files, such as `4+2`. Small files are initially stored as whole
+   * copies.
+   */
   erasureCode?: string
   /** Number of nodes in the cluster. */
   members: number
 }
 
 /**
- * An entry that was replaced or removed. It can be restored at least until `keptUntilMs`, unless the trash is
- * emptied.
+ * An entry that was replaced or removed. It can be restored until at least `keptUntilMs`, unless
+ * the trash is emptied.
  */
 export interface PastEntry extends PutAuthor {
-  /** Identifies the past version, for example to restore it. */
+  /** Number that identifies this past version, for example when restoring it. */
   number: number
-  /** The id of the entry, as in {@link PathInfo.id}. */
+  /** The ID of the entry, as in {@link PathInfo.id}. */
   id: number
-  /** The path that its file has now, or had last. */
+  /** The current path of the version's file, or its last path if the file was removed. */
   path: string
-  /** Where this version was, if its file has been moved since. */
+  /** The path at which this version was stored, if the file has been moved since. */
   formerPath?: string
   kind: PathKind
-  /** 0 for folders. */
+  /** Size of the file in bytes, or 0 for a folder or symbolic link. */
   sizeBytes: number
   cid?: CID
   mtimeNs?: bigint
-  /** Whether another entry took its place. Otherwise it was removed. */
+  /** True if the entry was replaced by another one, false if it was removed. */
   isReplaced: boolean
-  /** The number of the change that ended it. */
+  /** Number of the change that replaced or removed the entry. */
   change: number
   endedAtMs: number
-  /** Peer id of the node that replaced or removed it. */
+  /** Peer ID of the node that replaced or removed the entry. */
   endedBy: string
-  /** The person, device, token, key or link that replaced or removed it. */
+  /** The user, device, token, access key or link that replaced or removed the entry. */
   endedActor?: string
   keptUntilMs: number
-  /** The latest time until which the history may keep its content longer. 0 if it doesn't. */
+  /**
+   * Latest time until which the history may retain the data beyond `keptUntilMs`, or 0 if the
+   * history does not retain it.
+   */
   historyUntilMs: number
 }
 
-/** The result of undoing the change of one entry. */
+/** The result of undoing the change to one entry. */
 export interface UndoneEntry {
   path: string
   /** The kind of change that was undone. */
   change: 'replaced' | 'removed' | 'added' | 'moved'
-  /** The time of the change. */
+  /** Time of the original change, in milliseconds since the epoch. */
   changedAtMs: number
-  /** The path to which the change moved the entry. */
+  /** The path to which the original change had moved the entry. */
   movedTo?: string
-  /** Set if it was not undone. */
+  /** The reason why the change could not be undone. Unset on success. */
   error?: DpsError
 }
 
-/** A handle on the content that the path had when it was opened. */
+/** A read handle on the version of a file that was at the path when it was opened. */
 export type OpenPath = ContentHandle & { info: PathInfo & { cid: CID } }
 
-/** A point in the past of a cluster. */
+/** A position in the log of a specific cluster. */
 export interface LogPosition extends EpochPosition {
   clusterId: string
 }
 
-/** Sent with each change of a sync pass. */
+/** Identifies the sync pass that a request belongs to. It is sent with every change. */
 export interface SyncPass {
-  /** Names the pass. A caller's changes with the same name are one change for `undo`. Empty: only those of one call. */
+  /**
+   * Name of the pass. All changes that a caller makes under the same name form one change for
+   * `undo`. If the name is empty, each call is a separate change.
+   */
   pass: string
-  /** The latest position that the client has seen. ABORTED unless it is in the past of the cluster. */
+  /**
+   * The latest log position that the client has seen. The call fails with ABORTED if this position
+   * is not part of the cluster's history.
+   */
   seen?: LogPosition | undefined
 }
 
-/** `protos/dps/api/v1/sync.proto` describes the fields. */
+/**
+ * One change requested by a sync client. The fields are documented in
+ * `protos/dps/api/v1/sync.proto`.
+ */
 export interface SyncChange {
   kind: 'mkdir' | 'file' | 'symlink' | 'attributes' | 'move' | 'remove'
   path: string
@@ -271,7 +366,7 @@ export interface SyncChange {
   toParentId?: number
 }
 
-/** An entry as a change has left it. A removed one has the version 0. */
+/** The state of an entry after a change was applied. A removed entry has version 0. */
 export interface SyncOutcome {
   id: number
   version: number
@@ -279,15 +374,18 @@ export interface SyncOutcome {
 }
 
 export interface AppliedChanges {
-  /** In the order of the changes. */
+  /** The result or error of each change, in request order. */
   outcomes: (SyncOutcome | DpsError)[]
-  /** Includes these changes. */
+  /** A log position that includes these changes. */
   position: LogPosition
-  /** The number by which the pass can be undone. 0 while it has none. */
+  /** The change number with which the pass can be undone, or 0 if it does not have one yet. */
   change: number
 }
 
-/** Names one version of a file. A read fails with ABORTED if the path has another id or version by now. */
+/**
+ * Identifies one version of a file. A read fails with ABORTED if the path now has a different ID or
+ * version.
+ */
 export interface FileVersion {
   path: string
   id: number

@@ -1,4 +1,24 @@
-/** Plans how to undo changes: which entries are restored, removed and moved back, and in which order. */
+/**
+ * Plans an undo: decides which entries to restore, remove and move back, and in which order.
+ * Planning only reads the state; `past-versions.ts` executes the steps.
+ *
+ * The input is two records in the replicated state. Change notes describe what each command added
+ * or moved, and past versions describe what it replaced or removed. They are merged into one stream
+ * of events, newest first, and the resulting steps must be executed in that same order.
+ *
+ * There are two modes. {@link oneChange} undoes a single change and must not disturb later ones.
+ * Each of its steps therefore expects the version that the change left behind and fails if the
+ * entry has changed since, and a folder that has gained other entries is kept. {@link stateAt}
+ * rewinds everything to a point in time, so the step for an older event supersedes a newer step for
+ * the same name.
+ *
+ * Entries are identified by their parent directory's ID and their name (a "slot") instead of by
+ * path, because folders may have been moved since the event.
+ *
+ * An undo does not destroy data: whatever it removes becomes a past version, and an entry whose
+ * folder has no trash is left in place. It also never touches a path that the caller is not allowed
+ * to change. The whole plan is held in memory, so its number of steps is limited.
+ */
 import { type AbortOptions, DpsError, shellWord } from '../../base/index.js'
 import {
   type ChangeNote,
@@ -26,21 +46,27 @@ import {
   versionsAt,
 } from '../../metadata/index.js'
 
-/** Limits the memory of one undo. */
+/** Maximum number of steps in a plan. It bounds the memory used by one undo. */
 const STEPS_MAX = 1_000_000
-/** Versions of one path in which a replaced entry is searched. */
+/** Maximum number of a path's versions to search for a replaced entry. */
 const VERSIONS_MAX = 100
 
 interface Condition {
-  /** The version that must still be at the place. If a later change replaced it, the step fails. */
+  /** Version that the entry must still have. If a later change has replaced it, the step fails. */
   expected: Expected
-  /** Set if an earlier step puts the entry there. Its version counts then, and `expected` only if that step has failed. */
+  /**
+   * Set if an earlier step puts the entry in place. The version produced by that step is then
+   * expected, and `expected` applies only if that step failed.
+   */
   follows?: boolean
 }
 
 export type UndoStep =
   | ({ kind: 'restore'; past: NumberedVersion; path: string } & Condition)
-  /** `folderId` is set for a folder that must stay unless the entries that were moved into it go back. */
+  /**
+   * Removes an entry. `folderId` is set for a folder that must be kept if an entry that was moved
+   * into it cannot be moved back.
+   */
   | ({
       kind: 'remove'
       place: Place
@@ -49,13 +75,20 @@ export type UndoStep =
       folderId?: DirectoryId
     } & Condition)
   | ({ kind: 'moveBack'; from: Place; to: Place; path: string; timeMs: number } & Condition)
-  /** An entry that stays: a folder that contains entries of other changes, or an entry whose folder has no trash. */
+  /**
+   * Leaves an entry in place, either because it is a folder that contains entries from other
+   * changes, or because its folder has no trash.
+   */
   | { kind: 'keep'; path: string; timeMs: number; reason: 'shared' | 'noTrash' }
 
 interface Options extends AbortOptions {
-  /** Only this path, and everything below it. */
+  /** Limits the undo to this path and everything under it. */
   below: string
-  /** Whether the caller may change this path. Other paths stay as they are. @default true */
+  /**
+   * Checks whether the caller may change a path. Paths that fail the check are left unchanged.
+   *
+   * @default true
+   */
   mayChange?: MayChange | undefined
 }
 
@@ -63,20 +96,21 @@ export type MayChange = (path: string) => boolean
 
 interface PlannedChange {
   steps: UndoStep[]
-  /** The number of the change. */
+  /** The change number. */
   change: number
-  /** The log index of its last command. */
+  /** Log index of the change's last command. */
   index: number
-  /** Its author. */
+  /** The author of the change. */
   by: string
 }
 
 /**
- * Plans to undo one change. This is the change with the given number, or the last one by the given author, or the
- * last one of all. Changes that were already undone are skipped, so repeated calls go back step by step.
+ * Plans the undo of a single change: the change with the given number, otherwise the given author's
+ * most recent change, otherwise the most recent change overall. Changes that have already been
+ * undone are skipped, so repeated calls step back through the history.
  *
- * @throws NOT_FOUND if there is none; FAILED_PRECONDITION if a later change of the author can't be undone, unless
- * `below` names a path
+ * @throws NOT_FOUND if there is no such change; FAILED_PRECONDITION if the author has made a later
+ *   change that cannot be undone, unless `below` specifies a path
  */
 export async function oneChange(
   view: View,
@@ -93,7 +127,7 @@ export async function oneChange(
     const made = note ?? { by: past.endedBy, change: past.change }
     const isWanted = changes.size === 0 || changes.has(made.change) || changes.has(index)
     if (!isWanted || (by !== undefined && made.by !== by)) continue
-    // Otherwise the last change of all could be an undo, and repeated calls would go in a circle.
+    // Skip changes made by an undo. Otherwise repeated calls could keep undoing each other.
     if (wanted === undefined && made.by === UNDO_AUTHOR) continue
     const isDone = note ? await plan.undoNote(note, abort) : plan.undoEnd(past)
     if (!isDone) continue
@@ -124,7 +158,7 @@ export async function oneChange(
   })
 }
 
-/** Returns the steps that bring back the state at this time. */
+/** Returns the steps that restore the namespace to its state at `timeMs`. */
 export async function stateAt(
   view: View,
   { timeMs, below, mayChange, ...abort }: Options & { timeMs: number },
@@ -140,8 +174,8 @@ export async function stateAt(
 }
 
 /**
- * Returns the log indexes of all commands of one change. Copying a folder takes several, and each names the command
- * that has created the folder above.
+ * Returns the log indexes of all commands that make up one change. Copying a folder takes several
+ * commands, each of which refers to the command that created its parent folder.
  */
 async function commandsOf(view: View, first: number, abort: AbortOptions): Promise<Set<number>> {
   const later: ChangeNote[] = []
@@ -159,7 +193,10 @@ type Event = { index: number } & (
   | { past: NumberedVersion; note?: undefined }
 )
 
-/** Merges notes and past versions. The end of an entry is after the note of the command that ended it. */
+/**
+ * Merges change notes and past versions into one stream, newest first. For the same command, the
+ * note is yielded before the entries that the command replaced or removed.
+ */
 async function* newestEvents(view: View, abort: AbortOptions): AsyncGenerator<Event> {
   const notes = flat(changeNotes(view, abort))
   let next = await notes.next()
@@ -188,7 +225,10 @@ function isBelow(path: string | undefined, folder: string): boolean {
   return folder === '/' || path === folder || path?.startsWith(`${folder}/`) === true
 }
 
-/** When the content was put here. 0 if it is not known, for example of folders. */
+/**
+ * Returns the time at which an entry's content was written, or 0 if that is unknown, as it is for
+ * folders.
+ */
 function beganAtMs(entry: NumberedVersion['entry']): number {
   if (entry.kind === 'symlink') return Number(entry.ctimeNs / 1_000_000n)
   return entry.kind === 'file' ? (entry.origin?.timeMs ?? 0) : 0
@@ -196,32 +236,52 @@ function beganAtMs(entry: NumberedVersion['entry']): number {
 
 type Slot = Pick<NotedEntry, 'directoryId' | 'name'>
 
-/** Not the number of a step. */
+/** Sentinel that never matches a step number. */
 const NO_STEP = -1
-/** Stands for the version that a symlink had before it was moved, which is not known. */
+/** Sentinel for the unknown version that a symbolic link had before it was moved. */
 const MOVED_LINK = -1
 
 const keyOf = ({ directoryId, name }: Slot) => `${directoryId}/${name}`
 const placeAt = ({ directoryId, name }: Slot): Place => ({ directoryId, names: [name] })
 
-/** Collects steps from the newest event to the oldest. They are carried out in the same order. */
+/**
+ * Builds the steps of an undo from events that are visited newest first. The steps are executed in
+ * the same order.
+ */
 class Plan {
   readonly #view: View
-  /** The chosen path, and the paths of today of the folders that are moved back to it. */
+  /**
+   * The paths to undo: the requested path, plus the current paths of the folders that will be moved
+   * back into it.
+   */
   readonly #below: string[]
   readonly #mayChange: MayChange
   readonly #steps = new Map<number, { step: UndoStep; slot: Slot }>()
   #next = 0
-  /** The latest step for each name. The next step for this name replaces it. */
+  /**
+   * The most recently planned step for each slot. The next step for the same slot supersedes it.
+   */
   readonly #latest = new Map<string, number>()
-  /** Whether an entry has this name after the steps that no later step can replace. Else it is as in the view. */
+  /**
+   * Whether a slot is occupied after the steps that can no longer be superseded. Slots that are not
+   * listed are as in the view.
+   */
   readonly #settled = new Map<string, boolean>()
-  /** For one change: what the steps so far leave at a name. A change may use a name several times. */
+  /**
+   * The entry that the steps planned so far leave in each slot. Used when undoing a single change,
+   * which may touch a slot several times.
+   */
   readonly #planned = new Map<string, { slot: Slot; entry: EntryInfo | undefined }>()
   readonly #folderPaths = new Map<DirectoryId, string | undefined>([[ROOT_DIRECTORY, '/']])
-  /** The folders that are removed, each after the folders in it, with their steps. Some are gone already. */
+  /**
+   * The folders to remove, children before parents, with their step numbers. Some of them may no
+   * longer exist.
+   */
   readonly #removed = new Map<DirectoryId, number>()
-  /** The folders that were moved to the caller. What happened in them before that is not the caller's. */
+  /**
+   * Folders that were moved into the caller's paths. The caller must not undo what happened in them
+   * before the move.
+   */
   readonly #movedIn = new Set<DirectoryId>()
 
   constructor(view: View, below: string, mayChange: MayChange = () => true) {
@@ -230,13 +290,19 @@ class Plan {
     this.#mayChange = mayChange
   }
 
-  /** Call it for each event, also for those that aren't undone. */
+  /**
+   * Tracks folders that were moved into the caller's paths. Must be called for every event,
+   * including those that are not undone.
+   */
   pass(note: ChangeNote | undefined): void {
     if (note?.movedFrom === undefined || this.#wasOwn(note.movedFrom)) return
     for (const { isDirectory, identity } of note.added) if (isDirectory) this.#movedIn.add(identity)
   }
 
-  /** Whether the caller may change a name now, and could also at the time of the event. */
+  /**
+   * Checks whether the caller may change a slot now, and could also have changed it at the time of
+   * the event.
+   */
   #wasOwn(slot: Slot): boolean {
     let id: DirectoryId | undefined = slot.directoryId
     while (this.#movedIn.size > 0 && id !== undefined && id !== ROOT_DIRECTORY) {
@@ -246,11 +312,15 @@ class Plan {
     return this.#mayChange(this.#pathOf(slot) ?? '/')
   }
 
-  /** Undoes what one command has added or moved. @returns false if nothing of it is left */
+  /**
+   * Plans the steps that undo what one command added or moved.
+   *
+   * @returns false if none of the command's effects are left to undo
+   */
   async undoNote(note: ChangeNote, abort: AbortOptions): Promise<boolean> {
     const { movedFrom, timeMs } = note
     let isDone = false
-    // A folder was added before its entries, so it is removed after them.
+    // A folder is added before its entries, so it must be removed after them.
     for (const noted of [...note.added].reverse()) {
       const now = this.#afterSteps(noted)
       const path = this.#pathOf(noted)
@@ -281,8 +351,12 @@ class Plan {
   }
 
   /**
-   * @param isSame whether the name has what the command left there. Otherwise the step must fail
-   * @param index of that command. The entry has another version then
+   * Returns the version precondition for a step on a slot.
+   *
+   * @param isSame whether the slot still holds what the command left there. If not, the step must
+   *   fail
+   * @param index the log index of that command. Expecting it makes the step fail, because a changed
+   *   entry has a different version
    */
   #condition(slot: Slot, isSame: boolean, index: number): Condition {
     const version = this.#afterSteps(slot)?.version
@@ -291,7 +365,10 @@ class Plan {
     return { expected: index, follows: true }
   }
 
-  /** Whether another change replaced this entry. Otherwise it was removed before the current one was added. */
+  /**
+   * Checks whether a noted entry was replaced by another change, as opposed to being removed before
+   * the current entry was added.
+   */
   async #wasReplaced(noted: NotedEntry, abort: AbortOptions): Promise<boolean> {
     if (pathAt(this.#view, placeAt(noted)) === undefined) return false
     const options = { ...abort, limit: VERSIONS_MAX }
@@ -300,11 +377,16 @@ class Plan {
     return version?.isReplaced === true && !version.isUndone
   }
 
-  /** Restores an entry that one change has ended. @returns false if that was undone already */
+  /**
+   * Plans the restore of an entry that the change replaced or removed.
+   *
+   * @returns false if that has already been undone, or the entry is not selected
+   */
   undoEnd(past: NumberedVersion): boolean {
     if (past.isUndone || !this.#isWantedEnd(past)) return false
     const { untilIndex, isReplaced } = past
-    // An implicit directory ends with its last key. A version of it is restored by its path.
+    // An implicit directory is removed with its last key, so a version that was inside it is
+    // restored by path.
     const hasEnded = readDirectory(this.#view, past.directoryId) === undefined
     const isPlanned = this.#planned.has(keyOf(past))
     const isByPath = hasEnded && !isPlanned
@@ -326,7 +408,7 @@ class Plan {
     return true
   }
 
-  /** Goes back to the time before one command. */
+  /** Plans the steps that rewind what one command added or moved. */
   rewindNote({ added, movedFrom, timeMs }: ChangeNote): void {
     for (const noted of [...added].reverse()) {
       if (!this.#isWanted(noted, movedFrom)) continue
@@ -351,7 +433,7 @@ class Plan {
     }
   }
 
-  /** Goes back to the time before an entry ended. */
+  /** Plans the step that rewinds an entry to before it was replaced or removed. */
   rewindEnd(past: NumberedVersion): void {
     const { entry } = past
     const path = this.#endedAt(past)
@@ -359,7 +441,8 @@ class Plan {
     if (!this.#isWantedEnd(past)) return
     const now = this.#now(past)
     const isFolder = entry.kind === 'directory' || now?.kind === 'directory'
-    // A file can replace the entry that was added. A folder can't, so that entry is removed first.
+    // A restored file can replace the entry that was added, but a folder cannot, so that entry must
+    // be removed first.
     if (isFolder && this.#latestStep(past)?.kind === 'remove') this.#settle(past, false)
     this.#set(past, { kind: 'restore', past, path, expected: this.#expected(past, now) })
   }
@@ -384,7 +467,7 @@ class Plan {
     this.#latest.delete(keyOf(from))
   }
 
-  /** The steps for this name stay, whatever follows. */
+  /** Makes the steps planned so far for a slot final, so that no later step supersedes them. */
   #settle(slot: Slot, isThere: boolean): void {
     this.#latest.delete(keyOf(slot))
     this.#settled.set(keyOf(slot), isThere)
@@ -407,15 +490,17 @@ class Plan {
   }
 
   /**
-   * Returns the steps. A removed folder takes its entries with it, as one past version.
+   * Returns the final list of steps. A removed folder takes its entries with it as a single past
+   * version, so their own steps are dropped.
    *
-   * @param isCareful keeps folders that contain entries of other changes
+   * @param isCareful keeps folders that contain entries from other changes
    */
   steps(isCareful: boolean): UndoStep[] {
     const inside = new Map<DirectoryId, number[]>()
     for (const [number, { step, slot }] of this.#steps) {
       if (step.kind === 'moveBack' || !this.#removed.has(slot.directoryId)) continue
-      // Later steps, and the next undo, count on the others.
+      // Only the last step for a slot may be dropped, because later steps and the next undo rely on
+      // the others.
       const isLast = step.kind !== 'restore' && this.#latest.get(keyOf(slot)) === number
       if (isCareful && !isLast) continue
       const numbers = inside.get(slot.directoryId)
@@ -463,7 +548,10 @@ class Plan {
     return this.#settled.get(keyOf(slot)) ?? this.#now(slot) !== undefined
   }
 
-  /** Undefined after a step that gives the name to an entry with an unknown version. */
+  /**
+   * Returns the version that a step should expect in a slot, or undefined if an earlier step leaves
+   * an entry with an unknown version there.
+   */
   #expected(slot: Slot, now = this.#now(slot)): Expected {
     const isThere = this.#settled.get(keyOf(slot))
     return isThere === undefined ? (now?.version ?? 0) : isThere ? undefined : 0
@@ -481,19 +569,22 @@ class Plan {
     return this.#below.some((folder) => isBelow(path, folder))
   }
 
-  /** Its folder may have moved since. Then both the former path and that of today name it. */
+  /**
+   * Checks whether a past version is selected and the caller may restore it. Its folder may have
+   * moved, in which case both its former and its current path select it.
+   */
   #isWantedEnd(past: NumberedVersion): boolean {
     const path = this.#endedAt(past)
     const isOwn = this.#mayChange(path) && this.#mayChange(past.path || '/')
     return isOwn && (this.#isChosen(path) || this.#isChosen(past.path))
   }
 
-  /** The path at which a version would come back. */
+  /** Returns the path at which a past version would be restored. */
   #endedAt(past: NumberedVersion): string {
     return this.#pathOf(past) ?? past.path
   }
 
-  /** Undefined if the folder was removed, unless a step restores it. */
+  /** Returns the path of a slot, or undefined if its folder was removed and no step restores it. */
   #pathOf({ directoryId, name }: Slot): string | undefined {
     const folder = this.#folderPath(directoryId)
     return folder && joinPath(folder, name)
@@ -514,10 +605,13 @@ function isSame(now: EntryInfo, { isDirectory, identity }: NotedEntry): boolean 
   return now.kind !== 'directory' && (now.origin?.index ?? now.version) === identity
 }
 
-/** The most entries that are moved back at the same time. */
+/** Maximum number of entries that are moved back concurrently. */
 const MOVES_MAX = 64
 
-/** The name that a step changes. For a move also the name to which it goes. */
+/**
+ * Returns the keys of the slots that a step changes. For a move, these are the source and the
+ * destination.
+ */
 function namesOf(step: UndoStep): string[] {
   if (step.kind === 'keep') return []
   if (step.kind === 'restore') return [keyOf(step.past)]
@@ -525,19 +619,23 @@ function namesOf(step: UndoStep): string[] {
   return places.map(({ directoryId, names }) => keyOf({ directoryId, name: names[0]! }))
 }
 
-/** What the steps so far have done, as far as later steps depend on it. */
+/**
+ * Tracks the results of the undo steps executed so far, for the later steps that depend on them.
+ */
 export class UndoProgress {
   readonly #view: View
-  /** The versions that steps have left, by name. */
+  /** The versions produced by the executed steps, by slot. */
   readonly #versions = new Map<string, number>()
-  /** The folders with an entry that couldn't be moved out, and those above them. */
+  /** Folders that still contain an entry that could not be moved back, and their ancestors. */
   readonly #occupied = new Set<DirectoryId>()
 
   constructor(view: View) {
     this.#view = view
   }
 
-  /** The step as it must be carried out now. */
+  /**
+   * Adjusts a planned step to the results of the earlier steps, and returns the step to execute.
+   */
   resolve(step: UndoStep): UndoStep {
     if (step.kind === 'keep') return step
     if (step.kind === 'remove' && this.#occupied.has(step.folderId ?? ROOT_DIRECTORY)) {
@@ -547,7 +645,11 @@ export class UndoProgress {
     return version === undefined ? step : { ...step, expected: version }
   }
 
-  /** @param version that the step has given its entry. Undefined if it has failed */
+  /**
+   * Records the result of an executed step.
+   *
+   * @param version the version that the step gave its entry, or undefined if the step failed
+   */
   note(step: UndoStep, version: number | undefined): void {
     const names = namesOf(step)
     for (const name of names) this.#versions.delete(name)
@@ -559,7 +661,10 @@ export class UndoProgress {
   }
 }
 
-/** Divides steps into batches whose order doesn't matter. Moves are in batches of their own. */
+/**
+ * Splits the steps into consecutive batches. The steps within a batch can run in any order, and
+ * moves are never batched with other kinds of step.
+ */
 export function* batchesOf(steps: readonly UndoStep[]): Generator<UndoStep[]> {
   let batch: UndoStep[] = []
   let places = new Set<string>()

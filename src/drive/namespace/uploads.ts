@@ -1,4 +1,26 @@
-/** Stores a file that consists of new bytes, ranges of the version that it replaces, and chunks of its draft. */
+/**
+ * Receives delta uploads from sync and `put`. An upload describes a file as a sequence of new
+ * bytes, ranges of the version that it replaces (the base), and chunks that were saved in its draft
+ * (see `drafts.ts`).
+ *
+ * New bytes are chunked, hashed and sent to their holders as they arrive. Whole chunks of the base
+ * or the draft are shared instead of being transferred again. If a range starts or ends inside a
+ * chunk, this node loads that chunk and treats the covered bytes as new. With content-defined
+ * chunking, the sender can announce its own chunk boundaries, which are followed if they are within
+ * the allowed chunk sizes.
+ *
+ * If all bytes are new, their SHA-256 is computed along the way and the result is an ordinary file.
+ * Otherwise this node has not seen all of the data, so the result is a composed file, whose hash
+ * may be computed later. A resumed `put` instead reads the saved chunks back, so that its CID does
+ * not depend on interruptions.
+ *
+ * If the base cannot be read, the upload fails with FAILED_PRECONDITION and the sender must send
+ * the whole file, because the new version would otherwise inherit the missing data.
+ *
+ * Quotas, the garbage budget and the memory for chunk lists are checked continuously as the data
+ * arrives, because the declared size may be missing or wrong, and a small request can refer to a
+ * huge number of chunks.
+ */
 
 import type { CID } from 'multiformats/cid'
 import { DpsError, type Party, raceSignal, toDpsError } from '../../base/index.js'
@@ -59,24 +81,30 @@ export interface UploadsComponents {
   hasher: Pick<ContentHasher, 'add'>
   garbageBudget: GarbageBudget
   puts: RunningPuts
-  /** Peer id of this node. */
+  /** Peer ID of this node. */
   peerId: string
 }
 
-/** What a sender says about its draft. */
+/** The sender's description of an upload and of the draft that saves its progress. */
 export interface UploadDraft {
-  /** The size that the file will have. 0 if it is unknown, and then no progress is kept. */
+  /** The final size of the file in bytes. 0 means unknown, in which case no progress is saved. */
   sizeBytes: number
   draft:
     | {
         name: string
-        /** That of {@link Uploads.listDraft}, if the upload uses its chunks. Otherwise empty. */
+        /**
+         * The token returned by {@link Uploads.listDraft} if the upload reuses the draft's chunks,
+         * or otherwise empty.
+         */
         token?: string
-        /** Only for a caller that may read the file at the path. If that has this time and `sizeBytes`, its chunks are kept ones. */
+        /**
+         * Modification time of the source. If the file at the destination has this time and size,
+         * its chunks count as already stored. Must be set only if the caller may read that file.
+         */
         mtimeNs?: bigint | undefined
       }
     | undefined
-  /** Whose share of the memory the upload uses. Undefined: it has no limit. */
+  /** The party whose memory share the upload is charged to, or undefined for no limit. */
   party?: Party | undefined
 }
 
@@ -87,11 +115,14 @@ export interface UploadInit
   path: string
   policy: string
   chunking: Chunking
-  /** The file that is replaced, if ranges may refer to it. */
+  /** The file being replaced, if the upload may refer to ranges of it. */
   base?: { cid: CID; sizeBytes: number } | undefined
-  /** Reads the chunks of a resumed upload back for their hash, so that the file is an ordinary one and not composed. Cold ones are not read. */
+  /**
+   * Reads back the chunks of a resumed upload to compute its hash, so that the result is an
+   * ordinary file instead of a composed one. This is skipped if any chunks are in cold storage.
+   */
   isOrdinary?: boolean
-  /** Called with the number of bytes that have just arrived, or were kept. */
+  /** Progress callback, called with the number of bytes that were just received or reused. */
   onRead?: (sizeBytes: number) => void
 }
 
@@ -99,7 +130,7 @@ export interface StoredParts {
   file: WrittenFile
   sizeBytes: number
   chunks: number
-  /** Undefined for a composed file. */
+  /** SHA-256 of the whole file. Undefined for a composed file. */
   sha256?: Digest
 }
 
@@ -110,6 +141,10 @@ interface Chunk {
   sizeBytes: number
 }
 
+/**
+ * Receives uploads that can reuse chunks from the previous version of a file and from interrupted
+ * attempts.
+ */
 export class Uploads {
   readonly #components: UploadsComponents
   readonly #lists = new ChunkLists()
@@ -118,7 +153,10 @@ export class Uploads {
     this.#components = components
   }
 
-  /** See {@link Drafts.list}. */
+  /**
+   * Returns the chunks of an upload's draft that do not need to be sent again. See
+   * {@link Drafts.list}.
+   */
   async listDraft(path: string, upload: UploadDraft, call: CallOptions) {
     const { metadata, drafts } = this.#components
     const draft = draftOf(await metadata.read(call), path, upload)!
@@ -126,11 +164,13 @@ export class Uploads {
   }
 
   /**
-   * Stores a file, and lets `commit` put it. New bytes go to their holders while they arrive. Whole chunks of the base
-   * and of the draft are shared. If there are none, the result is an ordinary file.
+   * Stores an uploaded file and calls `commit` to add it to the namespace. New bytes are sent to
+   * their holders as they arrive, and whole chunks of the base and the draft are shared. If no
+   * chunks are shared, the result is an ordinary file.
    *
-   * @throws INVALID_ARGUMENT for a range or chunk that doesn't exist; FAILED_PRECONDITION if one can't be read, so that
-   * the sender must send its bytes; RESOURCE_EXHAUSTED; the errors of `parts`, {@link Drafts.using} and the write
+   * @throws INVALID_ARGUMENT for a range or chunk that does not exist; FAILED_PRECONDITION if one
+   *   is unreadable, in which case the sender must send its data; RESOURCE_EXHAUSTED if a limit is
+   *   exceeded; any error from `parts`, {@link Drafts.using} or the write
    */
   receive<T>(parts: AsyncIterable<UploadPart>, init: UploadInit, commit: Commit<T>): Promise<T> {
     return this.#lists.run(init.party, (count) => this.#receive(parts, { ...init, count }, commit))
@@ -145,7 +185,8 @@ export class Uploads {
     const { view, path, place, base, chunking, caller, change, signal } = init
     const room = roomAt(view, place, { caller })
     checkRoom(room, init.sizeBytes)
-    // So a file that is too large is refused before it is sent.
+    // Count the expected chunks up front, so that a file that is too large is rejected before it is
+    // sent.
     init.count(
       chunking.kind === 'fixed'
         ? chunkCount(chunking, init.sizeBytes)
@@ -171,7 +212,8 @@ export class Uploads {
         const upload = new Upload(this.#components, { ...init, write, draft, signal, onBytes })
         const stored = await upload.store(parts)
         const { cid } = stored.file
-        // A node without a copy would have to fetch the whole file for its hash.
+        // Don't hash the file on a node that has no copy of the base, because it would have to
+        // fetch the whole file.
         const isHere = base === undefined || holdersOf(view, base.cid.bytes).includes(peerId)
         const isHashed = stored.sha256 === undefined && (isHere || stored.sizeBytes === 0)
         const hash = isHashed ? await knownHash(hasher, cid, write.loader(cid)) : {}
@@ -183,7 +225,7 @@ export class Uploads {
     }
   }
 
-  /** Stores a file that is in memory, with the chunks that an upload by sync would have. */
+  /** Stores an in-memory file, using the same chunking as a sync upload. */
   async store(bytes: Uint8Array, write: Write, signal: AbortSignal): Promise<StoredParts> {
     const sink = write.beginFile()
     const reader = new StreamReader(only(bytes))
@@ -214,22 +256,22 @@ interface AttemptInit extends Pick<UploadInit, 'path' | 'chunking' | 'base' | 'i
   draft: DraftWriter
   count: CountChunks
   signal: AbortSignal
-  /** Called for the next bytes of the file, before they are stored. It may refuse them. */
+  /** Called for each piece of the file before it is stored. May throw to reject the piece. */
   onBytes(bytes: number, isNew: boolean): void
 }
 
-/** One attempt to receive a file. */
+/** A single attempt at receiving a file. */
 class Upload {
   readonly #components: UploadsComponents
   readonly #init: AttemptInit
   readonly #chunks: Chunk[] = []
-  /** Of `#chunks`. */
+  /** Total size, in bytes, of `#chunks`. */
   #sizeBytes = 0
-  /** The sizes of the chunks that the sender has cut, by their offsets. */
+  /** The chunk sizes announced by the sender, by file offset. */
   readonly #cuts = new Map<number, number>()
   #isOver = false
   #map: FileMap | undefined
-  /** The chunk of the base whose bytes were needed last. */
+  /** The most recently loaded chunk of the base. */
   #loaded: { offset: number; bytes: Uint8Array } | undefined
 
   constructor(components: UploadsComponents, init: AttemptInit) {
@@ -254,7 +296,8 @@ class Upload {
         next = (await pieces.next()).value
       }
     } finally {
-      // Not awaited, because they wait for a client that may send nothing more.
+      // Not awaited, because the iterators may be blocked on a client that never sends anything
+      // more.
       for (const each of [pieces, source]) each.return?.(undefined).catch(() => {})
       this.#isOver = true
     }
@@ -275,9 +318,10 @@ class Upload {
   }
 
   /**
-   * Stores new bytes up to the next shared chunk. If `pieces` throws, the whole chunks until then are stored first.
+   * Stores a run of new bytes, up to the next shared chunk. If `pieces` throws, the complete chunks
+   * received so far are stored before the error is rethrown.
    *
-   * @returns `sha256`: only if the bytes are the beginning of the file
+   * @returns the next piece, and the `sha256` of the run if it starts at the beginning of the file
    */
   async #storeRun(first: Uint8Array, pieces: AsyncIterator<Piece, undefined>) {
     const { chunking, draft } = this.#init
@@ -308,7 +352,10 @@ class Upload {
     }
   }
 
-  /** Follows the sender's cuts where it has told them. */
+  /**
+   * Returns a cutter that uses the sender's chunk boundaries where they were announced, and the
+   * configured chunking elsewhere.
+   */
   #cutter(isBrokenOff: () => boolean): Cutter {
     let offset = this.#sizeBytes
     const own = cutterFor(this.#init.chunking, offset)
@@ -324,7 +371,10 @@ class Upload {
     return { maxBytes: own.maxBytes, cut }
   }
 
-  /** Replaces each range by its chunks, and notes the sender's cuts. */
+  /**
+   * Converts the upload's parts into new bytes and shared chunks. Expands each range into its
+   * chunks, and records the sender's chunk boundaries.
+   */
   async *#piecesOf(
     nextPart: () => Promise<IteratorResult<UploadPart>>,
   ): AsyncGenerator<Piece, undefined> {
@@ -339,7 +389,10 @@ class Upload {
       offset += sizeBytes
       return piece
     }
-    /** A short chunk is joined with new bytes that follow. Otherwise each line that is appended to a log would be a chunk. */
+    /**
+     * A short chunk that is held back so that it can be merged with any new bytes that follow.
+     * Otherwise every line appended to a log file would become its own chunk.
+     */
     let short: BaseChunk | undefined
     for (;;) {
       const { done, value: part } = await nextPart()
@@ -355,7 +408,8 @@ class Upload {
         const { chunkBytes } = part
         if (chunking.kind !== 'fastcdc' || offset < cutEnd) continue
         if (chunkBytes < chunking.minBytes || chunkBytes > chunking.maxBytes) continue
-        // Also those that were not followed.
+        // Discard the boundaries that are behind the current position, including those that were
+        // not used.
         for (const at of this.#cuts.keys()) {
           if (at >= this.#sizeBytes) break
           this.#cuts.delete(at)
@@ -373,7 +427,10 @@ class Upload {
     }
   }
 
-  /** Where a range begins or ends inside a chunk, these bytes count as new. */
+  /**
+   * Yields the chunks of the base that a range covers. If the range starts or ends inside a chunk,
+   * the covered bytes of that chunk are yielded as new data.
+   */
   async *#rangeOf(range: { offset: number; length: number }) {
     const { base } = this.#init
     const end = range.offset + range.length
@@ -401,7 +458,8 @@ class Upload {
     let chunks = 0
     for (let at = 0; at < root.children; at++) chunks += root.chunksBelow(at)
     try {
-      // The commit compares the file with all of them.
+      // Count all chunks of the base, because the commit compares the new file against every one of
+      // them.
       count(chunks)
     } catch (cause) {
       throw unreadable(what, cause)
@@ -422,7 +480,10 @@ class Upload {
     return this.#loaded.bytes
   }
 
-  /** Returns the SHA-256 of the file. Undefined if a quota had no room to keep all chunks in the draft, or some are cold. */
+  /**
+   * Reads the file's chunks back and returns its SHA-256. Returns undefined if a quota prevented
+   * some chunks from being saved in the draft, or if some are in cold storage.
+   */
   async #readBack(): Promise<Digest | undefined> {
     const { draft, write, path, signal } = this.#init
     const locate = await draft.locate()
@@ -452,7 +513,7 @@ class Upload {
 type BaseChunk = Chunk & { offset: number }
 type Piece = Uint8Array | BaseChunk
 
-/** Whether an ordinary file may have these chunks. */
+/** Checks whether the chunk sizes are valid for an ordinary file with the given chunking. */
 function isCutBy(chunking: Chunking, chunks: readonly Chunk[]): boolean {
   let offset = 0
   return chunks.every(({ sizeBytes }, at) => {

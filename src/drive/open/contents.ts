@@ -1,4 +1,4 @@
-/** The stored contents that an open file consists of. */
+/** Manages read handles on the stored objects that make up an open file. */
 import type { CID } from 'multiformats/cid'
 import type { AbortOptions } from '../../base/index.js'
 import type { ContentHandle } from '../../read/index.js'
@@ -12,7 +12,10 @@ interface Opened {
   isUnused: boolean
 }
 
-/** Opens each content when it is first read. While it is open, the collector keeps its chunks. */
+/**
+ * Opens each stored object the first time it is read, and caches the handle. Garbage collection
+ * keeps an object's chunks while it is open.
+ */
 export class Contents {
   readonly #files: Pick<FilesService, 'open'>
   readonly #opened = new Map<string, Opened>()
@@ -21,6 +24,7 @@ export class Contents {
     this.#files = files
   }
 
+  /** Reads a byte range from a stored object, opening it first if necessary. */
   async read(
     content: StoredContent,
     offset: number,
@@ -37,12 +41,12 @@ export class Contents {
     }
   }
 
-  /** Keeps the chunks of a content from now on. */
+  /** Opens a stored object now, which protects its chunks from garbage collection. */
   async keep(content: StoredContent): Promise<void> {
     await this.#open(content).handle
   }
 
-  /** Closes all other contents as soon as nothing reads them. */
+  /** Keeps the given objects open, and closes all others as soon as their pending reads finish. */
   retain(cids: Iterable<CID>): void {
     const used = new Set([...cids].map(String))
     for (const [key, opened] of this.#opened) {
@@ -64,13 +68,17 @@ export class Contents {
       isUnused: false,
     }
     this.#opened.set(key, opened)
-    // The next read tries again.
+    // Forget a failed open, so that the next read retries it.
     opened.handle.catch(() => this.#opened.delete(key))
     return opened
   }
 }
 
-/** The cluster may not know a changed file yet. So the holders of its base are asked, and no peer outside learns its CIDs. */
+/**
+ * Returns the fetch options for a modified file with the given base. The cluster may not know the
+ * modified file yet, so its chunks are requested from the holders of the base, and its CIDs are
+ * never revealed to peers outside the cluster.
+ */
 export function fetchOptionsOf(base: CID | undefined): { root?: CID; membersOnly?: boolean } {
   return base === undefined ? {} : { root: base, membersOnly: true }
 }

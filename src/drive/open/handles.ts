@@ -1,54 +1,80 @@
-/** The handles of open files, and the clients that they belong to. */
+/** Tracks open file handles and the clients that own them. */
 import { randomInt } from 'node:crypto'
 import { DpsError, FairLimit, type Party } from '../../base/index.js'
 import type { NamedFile } from './named-file.js'
 
-/** Of all people together. Linux allows a process a similar number. */
+/**
+ * Maximum number of open handles across all users. It is similar to the per-process limit on Linux.
+ */
 const HANDLES_MAX = 65_536
 const CLIENTS_MAX = 1024
 
-/** One opening of a file by a client. Handles of the same file share `named`, and so see each other's changes. */
+/**
+ * A client's handle on an open file. Handles on the same file share `named`, so they see each
+ * other's changes.
+ */
 export interface Handle {
   readonly id: number
   readonly named: NamedFile
   readonly canWrite: boolean
-  /** Whether each write goes to the end of the file, as with `O_APPEND`. */
+  /** Whether every write goes to the end of the file, as with `O_APPEND`. */
   readonly appends: boolean
   readonly client: Client
-  /** Whether the client has made changes with it that it has neither closed nor synced. */
+  /**
+   * Whether the client has made changes through this handle that it has not yet finished with a
+   * close or sync.
+   */
   isWriting: boolean
 }
 
 export interface Client {
   readonly key: string
-  /** No other client of this process has it. */
+  /** Number that identifies the client uniquely within this process. */
   readonly number: number
-  /** The name of the principal that may use the handles. */
+  /** Name of the principal that may use the client's handles. */
   readonly owner: string
   readonly party: Party
   usedMs: number
-  /** The number of its calls that are being answered, and may wait for room. It isn't silent meanwhile. */
+  /**
+   * Number of the client's calls that are in progress and may be waiting for free space. The client
+   * does not count as idle while there are any.
+   */
   waits: number
   readonly handles: Set<Handle>
 }
 
-/** The principal that may use a handle, and the party for which it counts. */
+/** The principal that may use a handle, and the party whose limits the handle counts against. */
 export interface HandleOwner {
   owner: string
-  /** @default one with the name of the owner */
+  /**
+   * The party whose limits the handle counts against.
+   *
+   * @default a party named after the owner
+   */
   party?: Party
 }
 
+/**
+ * The table of open file handles and their clients. It shares the limits on both fairly among
+ * parties.
+ */
 export class Handles {
   readonly #clientsLimit = new FairLimit(CLIENTS_MAX)
   readonly #handlesLimit = new FairLimit(HANDLES_MAX)
   readonly #clients = new Map<string, Client>()
   readonly #handles = new Map<number, Handle>()
   #nextClient = 0
-  /** Begins at a random number, so that a handle of an earlier process is never one of this process. */
+  /**
+   * The next handle ID. It starts at a random value, so that a handle from before a restart is not
+   * mistaken for a current one.
+   */
   #next = randomInt(2 ** 30) * 2 ** 22
 
-  /** Also notes that the client still exists. */
+  /**
+   * Returns the named client, registering it if it is new, and records that it is still active.
+   *
+   * @throws RESOURCE_EXHAUSTED if the party has too many clients
+   */
   clientOf(name: string, { owner, party = { name: owner } }: HandleOwner): Client {
     const key = `${owner} ${name}`
     let client = this.#clients.get(key)
@@ -68,7 +94,11 @@ export class Handles {
     return client
   }
 
-  /** @throws RESOURCE_EXHAUSTED if the client can't open another file */
+  /**
+   * Checks that a client may open another file.
+   *
+   * @throws RESOURCE_EXHAUSTED if its party has too many open files
+   */
   checkRoom({ party }: Client): void {
     if (this.#handlesLimit.fits(party, 1)) return
     throw new DpsError('RESOURCE_EXHAUSTED', `${party.name} has too many open files`, {
@@ -76,6 +106,10 @@ export class Handles {
     })
   }
 
+  /**
+   * Registers a new handle and assigns its ID. It does not enforce the handle limit, so call
+   * {@link checkRoom} first.
+   */
   add(init: Omit<Handle, 'id'>): Handle {
     const handle = { id: this.#next++, ...init }
     this.#handles.set(handle.id, handle)
@@ -84,7 +118,11 @@ export class Handles {
     return handle
   }
 
-  /** @throws FAILED_PRECONDITION if this owner has no such handle */
+  /**
+   * Returns one of an owner's handles by ID, and records that its client is still active.
+   *
+   * @throws FAILED_PRECONDITION if the owner has no such handle
+   */
   get(id: number, owner: string): Handle {
     const handle = this.#handles.get(id)
     if (handle?.client.owner !== owner) {
@@ -96,11 +134,12 @@ export class Handles {
     return handle
   }
 
+  /** Returns a handle by ID without checking its owner, or undefined if it is not open. */
   find(id: number): Handle | undefined {
     return this.#handles.get(id)
   }
 
-  /** Returns false if it was closed before. */
+  /** Unregisters a handle. Returns false if it was already closed. */
   remove(handle: Handle): boolean {
     if (!this.#handles.delete(handle.id)) return false
     handle.client.handles.delete(handle)
@@ -108,7 +147,10 @@ export class Handles {
     return true
   }
 
-  /** Forgets the clients that were silent for this long. The caller closes their handles. */
+  /**
+   * Unregisters and returns the clients that have been idle for at least `silentMs`. The caller
+   * must close their handles.
+   */
   takeSilent(silentMs: number): Client[] {
     const nowMs = performance.now()
     for (const client of this.#clients.values()) if (client.waits > 0) client.usedMs = nowMs

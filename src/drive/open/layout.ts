@@ -1,19 +1,28 @@
-/** What an open file consists of: ranges of stored contents, new bytes in memory, and zeros. Pure. */
+/**
+ * A piece table that describes an open file as a sequence of ranges: parts of stored objects, new
+ * data in memory, and zeros. It performs no I/O.
+ */
 import type { CID } from 'multiformats/cid'
 import type { FilePart } from '../../content/index.js'
 
-/** A range of the file. Without `bytes` and `cid` it consists of zeros. */
+/** One piece of an open file. A piece with neither `bytes` nor `cid` consists of zeros. */
 export interface FileRange {
   readonly offset: number
   readonly length: number
-  /** Must not change any more. */
+  /** The piece's data, if it is held in memory. It must not be modified. */
   readonly bytes?: Uint8Array
-  /** A stored content, and where the range begins in it. */
+  /** The stored object that holds the piece's data, starting at `cidOffset`. */
   readonly cid?: CID
   readonly cidOffset?: number
-  /** Set if this node lacks chunks of `cid`: the content of the cluster whose holders have them. */
+  /**
+   * A file in the cluster whose holders have the chunks of `cid` that this node is missing. Unset
+   * if none are missing.
+   */
   readonly base?: CID
-  /** The first snapshot that contains this piece. The later ones have it too, at the same offset. */
+  /**
+   * ID of the first snapshot that contains this piece. All later snapshots contain it too, at the
+   * same offset.
+   */
   readonly snapshot?: number
 }
 
@@ -21,11 +30,18 @@ export type StoredContent = Pick<FileRange, 'base'> & { cid: CID }
 
 export type NewRange = Omit<FileRange, 'offset' | 'snapshot'>
 
-/** The id of the last snapshot. It is shared, because a file may get a new layout while a snapshot is being stored. */
+/**
+ * ID of the most recent snapshot. The counter is global, because a file may get a new layout while
+ * one of its snapshots is being stored.
+ */
 let snapshots = 0
 
+/**
+ * The piece table of one open file. Writes replace pieces, and a snapshot captures the current
+ * pieces so that they can be stored while writing continues.
+ */
 export class FileLayout {
-  /** Adjacent, beginning at offset 0. */
+  /** The pieces in file order. They are contiguous and start at offset 0. */
   #pieces: FileRange[]
   #memoryBytes = 0
 
@@ -37,21 +53,26 @@ export class FileLayout {
         : [{ offset: 0, length: sizeBytes, cid, cidOffset: 0 }]
   }
 
+  /** Current size of the file in bytes. */
   get sizeBytes(): number {
     const last = this.#pieces.at(-1)
     return last === undefined ? 0 : last.offset + last.length
   }
 
-  /** Number of bytes in memory. */
+  /** Number of the file's bytes that are held in memory. */
   get memoryBytes(): number {
     return this.#memoryBytes
   }
 
+  /** The pieces of the file, in order and without gaps. */
   get pieces(): readonly FileRange[] {
     return this.#pieces
   }
 
-  /** The pieces of a range, cut at its ends. Beyond the end of the file there are none. */
+  /**
+   * Returns the pieces that cover a byte range, trimmed to its boundaries and to the end of the
+   * file.
+   */
   range(offset: number, length: number): FileRange[] {
     const end = Math.min(offset + length, this.sizeBytes)
     const found: FileRange[] = []
@@ -63,7 +84,10 @@ export class FileLayout {
     return found
   }
 
-  /** Replaces what is at `offset`. Zeros fill a gap between the end of the file and `offset`. */
+  /**
+   * Overwrites the file at `offset` with the given pieces. If `offset` is past the end of the file,
+   * the gap is filled with zeros.
+   */
   write(offset: number, added: readonly NewRange[]): void {
     if (offset > this.sizeBytes) this.resize(offset)
     let end = offset
@@ -75,6 +99,7 @@ export class FileLayout {
     if (end > offset) this.#replace(offset, end, pieces)
   }
 
+  /** Truncates the file, or extends it with zeros, to the given size. */
   resize(sizeBytes: number): void {
     const before = this.sizeBytes
     if (sizeBytes < before) this.#replace(sizeBytes, before, [])
@@ -82,25 +107,38 @@ export class FileLayout {
     this.#pieces.push({ offset: before, length: sizeBytes - before })
   }
 
-  /** A snapshot with this id or a higher one has all changes until now. */
+  /**
+   * ID of the next snapshot. Any snapshot with this ID or a higher one includes all changes made so
+   * far.
+   */
   get nextSnapshot(): number {
     return snapshots + 1
   }
 
-  /** Returns the current pieces, which {@link settle} can replace later. */
+  /**
+   * Takes a snapshot of the current pieces. Once it has been stored, {@link settle} can replace
+   * them.
+   */
   snapshot(): { id: number; pieces: readonly FileRange[] } {
     const id = ++snapshots
     this.#pieces = this.#pieces.map((piece) => ({ snapshot: id, ...piece }))
     return { id, pieces: [...this.#pieces] }
   }
 
-  /** Replaces what is left of a snapshot by the content that was composed of it. */
+  /**
+   * Replaces the pieces that remain from a snapshot with references to the stored object that was
+   * built from it.
+   */
   settle(id: number, content: StoredContent): void {
     this.#pieces = settled(this.#pieces, id, content)
     this.#memoryBytes = memoryOf(this.#pieces)
   }
 
-  /** @param to at most the end of the file, unless new pieces continue it */
+  /**
+   * Replaces the byte range from `from` to `to` with the given pieces.
+   *
+   * @param to must not be past the end of the file, unless the new pieces extend it
+   */
   #replace(from: number, to: number, added: readonly FileRange[]): void {
     const first = this.#indexAt(from)
     let last = first
@@ -117,7 +155,10 @@ export class FileLayout {
     this.#memoryBytes += memoryOf(kept) - memoryOf(removed)
   }
 
-  /** Position of the piece that contains `offset`, or the number of pieces. */
+  /**
+   * Returns the index of the piece that contains `offset`, or the number of pieces if there is
+   * none.
+   */
   #indexAt(offset: number): number {
     let low = 0
     let high = this.#pieces.length
@@ -131,7 +172,10 @@ export class FileLayout {
   }
 }
 
-/** Replaces the pieces that the snapshot `id` contains by ranges of the content that was composed of it. */
+/**
+ * Returns the pieces, with those that belong to snapshot `id` replaced by ranges of the stored
+ * object that was built from that snapshot.
+ */
 export function settled(
   pieces: readonly FileRange[],
   id: number,
@@ -149,6 +193,7 @@ export function settled(
   return result
 }
 
+/** Converts a piece to the `FilePart` that is used to compose a stored file. */
 export function partOf({ length, bytes, cid, cidOffset = 0 }: NewRange): FilePart {
   if (bytes !== undefined) return { bytes }
   return cid === undefined ? { zeros: length } : { cid, offset: cidOffset, length }

@@ -1,6 +1,7 @@
 /**
- * Decides which client may map a file into memory. Programs such as SQLite in WAL mode and LMDB talk through such memory.
- * Two machines would each have their own, and overwrite each other's commits without an error.
+ * Decides which client may memory-map a file. Programs such as LMDB and SQLite in WAL mode
+ * coordinate through shared memory. Two machines would each have their own copy of that memory, and
+ * would silently overwrite each other's commits.
  */
 import { SerialQueue } from '../../base/index.js'
 import { END_OF_FILE, fileLocksKey, type LockedFile } from '../../metadata/index.js'
@@ -9,16 +10,23 @@ import type { NodeLocks } from './node-locks.js'
 
 const WHOLE = { start: 0, end: END_OF_FILE }
 
-/** Of one client for one file. */
+/** One client's claim on one file, shared by all of that client's handles on the file. */
 interface MappingClaim {
   readonly key: string
   readonly file: LockedFile
   readonly owner: string
   readonly handles: Set<number>
-  /** A client may open the file again while its last handle is still being closed. */
+  /**
+   * Serializes locking and unlocking, because a client may reopen the file while its last handle is
+   * still being closed.
+   */
   readonly queue: SerialQueue
 }
 
+/**
+ * Grants at most one client in the cluster the right to memory-map a file, using an exclusive
+ * whole-file lock.
+ */
 export class MappingClaims {
   readonly #locks: Pick<NodeLocks, 'lock' | 'unlock'>
   readonly #claims = new Map<string, MappingClaim>()
@@ -28,7 +36,11 @@ export class MappingClaims {
     this.#locks = locks
   }
 
-  /** @returns false if another client, of any node, has the claim */
+  /**
+   * Tries to acquire the mapping claim on a file for a handle's client.
+   *
+   * @returns false if another client, on any node, holds the claim
+   */
   claim(handle: Handle, file: LockedFile): Promise<boolean> {
     const owner = `client ${handle.client.number}`
     const key = `${fileLocksKey(file)} ${owner}`
@@ -45,7 +57,10 @@ export class MappingClaims {
     return this.renew(handle.id)
   }
 
-  /** Like {@link claim}, for a handle that has asked before. */
+  /**
+   * Tries to acquire the claim again for a handle that has already called {@link claim}. Returns
+   * false if another client holds it or the handle is unknown.
+   */
   async renew(handle: number): Promise<boolean> {
     const claim = this.#byHandle.get(handle)
     if (claim === undefined) return false
@@ -56,7 +71,10 @@ export class MappingClaims {
     })
   }
 
-  /** The claim ends with the last handle of its client. */
+  /**
+   * Removes a handle from its claim, and releases the claim if this was the client's last handle on
+   * the file.
+   */
   async release(handle: number): Promise<void> {
     const claim = this.#byHandle.get(handle)
     if (claim === undefined) return

@@ -1,9 +1,12 @@
-/** An open file with its place in the namespace. */
+/** An open file together with its location in the namespace. */
 import { DpsError, type Party, type SerialQueue } from '../../base/index.js'
 import type { Attributes, Caller, DirectoryId, LockedFile } from '../../metadata/index.js'
 import type { OpenFile } from './open-file.js'
 
-/** The place of an entry. It stays the same when a folder above is moved. */
+/**
+ * The location of an entry, as a parent directory ID and a name. Unlike a path, it does not change
+ * when an ancestor folder is moved.
+ */
 export interface EntryPlace {
   readonly directoryId: DirectoryId
   readonly name: string
@@ -12,11 +15,17 @@ export interface EntryPlace {
 export interface HeldLock {
   readonly file: LockedFile
   readonly owner: string
-  /** The handle with which it was made. It ends with this. */
+  /** The handle through which the lock was acquired. Closing that handle releases the lock. */
   readonly handle: number
-  /** Who has made it. It ends when they may no longer write the file. */
+  /**
+   * The caller that acquired the lock. The lock is released if that caller loses write access to
+   * the file.
+   */
   readonly caller: Caller | undefined
-  /** The party for which its ranges count, and their number. */
+  /**
+   * The party whose limit the lock counts against. `ranges` is the number of byte ranges that are
+   * charged to it.
+   */
   readonly party: Party
   readonly ranges: number
 }
@@ -24,32 +33,48 @@ export interface HeldLock {
 export interface NamedFile {
   readonly id: number
   readonly file: OpenFile
-  /** Undefined after the file was removed or replaced. */
+  /** The file's location, or undefined once the file has been removed or replaced. */
   place: EntryPlace | undefined
   path: string
-  /** The path that it had before it was removed or replaced. */
+  /** The path that the file had before it was removed or replaced. */
   formerPath?: string
-  /** Who has changed it last. A commit checks their rights. */
+  /** The caller that last modified the file. A commit checks this caller's permissions. */
   caller?: Caller | undefined
-  /** Runs everything that changes the entry of this file, one after another. */
+  /** Serializes all operations that modify this file's namespace entry. */
   readonly commits: SerialQueue
-  /** The locks that were made through this node, by kind and owner. */
+  /** The locks acquired on the file through this node, by kind and owner. */
   readonly locks: Map<string, HeldLock>
-  /** The nearest folder above that had a quota when the file was last opened. */
+  /** The nearest ancestor folder that had a quota when the file was last opened. */
   quotaFolder: DirectoryId | undefined
-  /** The `user.*` attributes of a new file. Its entry gets them after its first commit. */
+  /**
+   * The `user.*` extended attributes of a new file. They are applied to its entry after the first
+   * commit.
+   */
   userAttributes?: Attributes['user'] | undefined
-  /** True if its one handle was opened with a version. It commits only onto the version that it knows. */
+  /**
+   * True if the file was opened with an expected version. It then has a single handle, and commits
+   * only on top of the version that it knows.
+   */
   readonly isConditional?: boolean
-  /** What its locks are made on if it has never had an entry. */
+  /** The name under which the file is locked if it has never had a namespace entry. */
   lockName?: string
-  /** Set while a client of this node may map it into memory. `isLost`: another machine may have had the claim since. */
+  /**
+   * Set while a client of this node may memory-map the file. `isLost` means that another machine
+   * may have held the claim in the meantime.
+   */
   claim?: { handle: number; caller: Caller | undefined; isLost?: boolean } | undefined
-  /** What was lost. Then the file must be opened again, because its content may be a mixture. */
+  /**
+   * Set if a lock or some writes were lost. The file must then be reopened, because its content may
+   * be inconsistent.
+   */
   lost?: 'lock' | 'writes'
 }
 
-/** @throws FAILED_PRECONDITION if the file must be opened again */
+/**
+ * Checks that an open file has not lost a lock or any writes.
+ *
+ * @throws FAILED_PRECONDITION if the file must be reopened
+ */
 export function checkWhole({ lost }: NamedFile): void {
   if (lost === undefined) return
   const message = lost === 'lock' ? 'the lock on this file is lost' : 'writes to this file are lost'

@@ -1,4 +1,4 @@
-/** The open files that have a path, by their place in the namespace. */
+/** Indexes the open files that have a path by their location in the namespace. */
 import { DpsError } from '../../base/index.js'
 import {
   type Change,
@@ -23,25 +23,38 @@ export interface FollowComponents {
   feed: Pick<ChangeFeed, 'read'>
 }
 
+/**
+ * The registry of open files by location. It keeps their locations and paths up to date when
+ * entries are moved, replaced or removed.
+ */
 export class NamedFiles {
   readonly #files = new Map<string, NamedFile>()
-  /** These are not shared, so {@link at} doesn't find them. */
+  /**
+   * Files opened with an expected version. They are not shared between handles, so {@link at} does
+   * not return them.
+   */
   readonly #conditional = new Set<NamedFile>()
 
+  /** Returns the shared open file at a location, if there is one. */
   at(place: EntryPlace): NamedFile | undefined {
     return this.#files.get(keyOf(place))
   }
 
+  /** Registers an open file at its current location. */
   add(named: NamedFile & { place: EntryPlace }): void {
     if (named.isConditional) this.#conditional.add(named)
     else this.#files.set(keyOf(named.place), named)
   }
 
+  /** Returns all open files that have a path, including those opened with an expected version. */
   all(): NamedFile[] {
     return [...this.#files.values(), ...this.#conditional]
   }
 
-  /** The number of bytes that others will add to a folder with a quota when they are committed. */
+  /**
+   * Returns the number of bytes that the open files other than `except` will add to a folder's
+   * quota when they are committed.
+   */
   growthOf(quotaFolder: DirectoryId, except: NamedFile): number {
     return this.all()
       .filter((named) => named !== except && named.quotaFolder === quotaFolder)
@@ -49,7 +62,10 @@ export class NamedFiles {
       .reduce((sum, { file }) => sum + Math.max(0, file.sizeBytes - file.committed.sizeBytes), 0)
   }
 
-  /** An open file has moved to this place, or another entry has. An open file that was there has no path any more. */
+  /**
+   * Records that an entry was moved to a location. `moved` is its open file, or undefined if it is
+   * not open. Any open file that was at that location loses its path.
+   */
   place(moved: NamedFile | undefined, place: EntryPlace, path: string): void {
     const replaced = this.#files.get(keyOf(place))
     if (replaced === moved) return
@@ -60,7 +76,7 @@ export class NamedFiles {
     this.#files.set(keyOf(place), moved)
   }
 
-  /** From now on, the file has no path. */
+  /** Unregisters an open file, so that it no longer has a path. */
   forget(named: NamedFile): void {
     if (named.place === undefined) return
     const key = keyOf(named.place)
@@ -71,7 +87,10 @@ export class NamedFiles {
     named.path = ''
   }
 
-  /** Open files also follow when another node moves them, or a folder above them. */
+  /**
+   * Watches the change feed until the signal aborts, and updates open files when another node moves
+   * them or one of their ancestor folders.
+   */
   async follow(
     { feed, metadata }: FollowComponents,
     options: { signal: AbortSignal },
@@ -88,10 +107,11 @@ export class NamedFiles {
   }
 
   /**
-   * Gives an open file the place and path that it has in the view. Rights are checked by the path, so call this before the file
-   * gets a content from there.
+   * Updates an open file's location and path to match the view. Permissions are checked by path, so
+   * call this before loading content from the view into the file.
    *
-   * @returns the entry at its place. That is another one, or none, if the file was replaced or removed
+   * @returns the entry at the file's location. If the file was replaced or removed, this is a
+   *   different entry or undefined
    */
   locate(named: NamedFile, view: View): EntryInfo | undefined {
     if (named.place === undefined) return undefined
@@ -111,7 +131,11 @@ export class NamedFiles {
   }
 }
 
-/** @throws NOT_FOUND or FAILED_PRECONDITION if the folder doesn't exist */
+/**
+ * Resolves a path to its parent directory's ID and its name.
+ *
+ * @throws NOT_FOUND or FAILED_PRECONDITION if the parent folder does not exist
+ */
 export function spotOf(view: View, path: string): EntryPlace {
   const { names } = placeOf(path)
   const name = names.at(-1)

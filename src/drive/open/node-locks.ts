@@ -1,4 +1,4 @@
-/** The locks that clients of this node have on files of the cluster. */
+/** Cluster-wide file locks held by the clients of this node. */
 import {
   type AbortOptions,
   DpsError,
@@ -18,19 +18,19 @@ import {
   type MetadataClient,
 } from '../../metadata/index.js'
 
-/** After a crash of this node, its locks are free after this time. */
+/** Time to live of a lock session. If this node crashes, its locks are released after this time. */
 const TTL_MS = 20_000
 const RENEW_MS = TTL_MS / 4
-/** A session without locks ends after this time. */
+/** Time after which a session that holds no locks is closed. */
 const IDLE_MS = 2_000
-/** Interval for checking whether the owner of a lock has crashed. */
+/** Interval at which a waiting lock checks whether the current holder's session has expired. */
 const REVIEW_MS = 2_000
-/** Time for which the end of a session waits for the cluster. */
+/** Timeout for the command that closes a session. */
 const END_MS = 2_000
 
 export interface NodeLocksComponents {
   metadata: Pick<MetadataClient, 'execute' | 'read' | 'onApplied'>
-  /** The cluster's clock. */
+  /** Source of the cluster's wall-clock time. */
   clock: WallClock
   peerId: string
 }
@@ -47,33 +47,50 @@ export interface LockOutcome {
 
 interface OwnLockSession {
   readonly id: number
-  /** On the clock of `performance.now()`. */
+  /** Time at which the session expires, on the `performance.now()` clock. */
   expiresMs: number
   readonly transactions: Set<number>
-  /** Locks by file and owner. */
+  /** Keys of the locks in this session, each made up of a file and an owner. */
   readonly locks: Set<string>
   timer: NodeJS.Timeout
   idleMs: number
   isOver: boolean
 }
 
+/**
+ * Acquires and releases byte-range locks in the replicated state. All locks of this node belong to
+ * one lock session, which is opened on demand and renewed periodically. If the session expires, all
+ * of its locks are lost.
+ */
 export class NodeLocks {
   readonly #components: NodeLocksComponents
   readonly #onLost: () => void
   #session: Promise<OwnLockSession> | undefined
 
-  /** @param onLost called when the cluster may have given the locks of this node to others */
+  /**
+   * Creates the lock manager without opening a session.
+   *
+   * @param onLost called when the cluster may have granted this node's locks to others
+   */
   constructor(components: NodeLocksComponents, onLost: () => void) {
     this.#components = components
     this.#onLost = onLost
   }
 
+  /**
+   * Closes the lock session, which releases all of this node's locks. Errors are ignored, because
+   * the session expires anyway.
+   */
   async stop(): Promise<void> {
     const session = await this.#session?.catch(() => undefined)
     if (session !== undefined) await this.#end(session).catch(() => {})
   }
 
-  /** @param waits resolves when the lock is free, and never with `refused` */
+  /**
+   * Acquires a lock on a byte range of a file.
+   *
+   * @param waits waits until the lock is granted instead of returning `refused`
+   */
   async lock(
     file: LockedFile,
     wanted: WantedLock,
@@ -106,12 +123,16 @@ export class NodeLocks {
       return { state: 'held' }
     } catch (error) {
       const { state } = await this.#set(session, 'cancel', file, wanted)
-      // The lock came at the same moment.
+      // The lock was granted just as the wait was cancelled.
       if (state === 'held') await this.#set(session, 'unlock', file, wanted)
       throw error
     }
   }
 
+  /**
+   * Releases an owner's locks on a byte range of a file. Does nothing if the owner has no locks on
+   * that file.
+   */
   async unlock(file: LockedFile, range: LockRange & { owner: string }): Promise<void> {
     const session = await this.#session?.catch(() => undefined)
     const key = keyOf(file, range)
@@ -120,7 +141,10 @@ export class NodeLocks {
     if (range.start === 0 && range.end === Number.MAX_SAFE_INTEGER) session.locks.delete(key)
   }
 
-  /** Returns a lock of another owner that prevents this one. */
+  /**
+   * Returns another owner's lock that conflicts with the requested one, if any. Locks of expired
+   * sessions are ignored.
+   */
   async conflict(file: LockedFile, wanted: WantedLock): Promise<FileLock | undefined> {
     const { metadata, clock } = this.#components
     const view = await metadata.read()
@@ -132,8 +156,10 @@ export class NodeLocks {
   }
 
   /**
-   * Connects a transaction with the locks of this node: if they are lost, it can't commit anything more.
-   * @throws FAILED_PRECONDITION if they are lost already
+   * Fences a write transaction with this node's lock session, so that the transaction cannot commit
+   * anything once the locks are lost.
+   *
+   * @throws FAILED_PRECONDITION if the locks have already been lost
    */
   async bind(transactionId: number): Promise<void> {
     const session = await this.#session
@@ -142,6 +168,7 @@ export class NodeLocks {
     await this.#renew(session)
   }
 
+  /** Removes a transaction that was added with {@link bind} from the lock session. */
   async unbind(transactionId: number): Promise<void> {
     ;(await this.#session?.catch(() => undefined))?.transactions.delete(transactionId)
   }
@@ -190,12 +217,12 @@ export class NodeLocks {
   async #end(session: OwnLockSession): Promise<void> {
     this.#forget(session)
     const command = { type: 'endLockSessions' as const, sessions: [session.id] }
-    // If nobody answers, the session expires by itself.
+    // If there is no response, the session expires on its own.
     const signal = AbortSignal.timeout(END_MS)
     await this.#components.metadata.execute(command, { signal })
   }
 
-  /** Returns false if the session was over before. */
+  /** Marks a session as closed and stops renewing it. Returns false if it was already closed. */
   #forget(session: OwnLockSession): boolean {
     if (session.isOver) return false
     session.isOver = true
@@ -220,7 +247,7 @@ export class NodeLocks {
     }
   }
 
-  /** Resolves when a lock that has waited belongs to its owner. */
+  /** Waits until a pending lock request has been granted. */
   async #granted(
     session: OwnLockSession,
     file: LockedFile,

@@ -1,4 +1,27 @@
-/** One open file. All handles of this node share it, and each sees at once what the others write. */
+/**
+ * The content of one open file. All handles on this node share it, so each sees the others' writes
+ * immediately.
+ *
+ * The content is a piece table (see `layout.ts`), which makes a random write cheap. Changes move
+ * through up to three stages before they are committed. They are first held in memory. When they
+ * take up too much memory or form too many pieces, they are flushed to the local chunk store as a
+ * composed file that shares its unchanged chunks with the previous version. If the local staging
+ * space fills up, they are moved into the cluster, so that a file can be larger than this node's
+ * disk. Writers are blocked when flushing falls too far behind.
+ *
+ * Other nodes must never see a half-written file. A commit therefore publishes only a finished
+ * state, which is the snapshot that `finish` takes when a client closes or syncs the file. Writes
+ * that arrive later belong to the next commit. The commit itself is made by the owner of this
+ * object, which then calls `committedAs`.
+ *
+ * Uncommitted chunks are not referenced by the namespace, so leases protect them from garbage
+ * collection. Each lease is released only once the cluster has the snapshot that needs it, or when
+ * the file is closed. Flushed data is not durable, and changes that were never committed are lost
+ * on close or in a crash.
+ *
+ * A stored piece may have a base, which is a file in the cluster whose holders have the chunks that
+ * this node is missing. This allows a large file to be modified without fetching all of it first.
+ */
 import type { CID } from 'multiformats/cid'
 import {
   type AbortOptions,
@@ -47,17 +70,30 @@ import { SharedLease } from './shared-lease.js'
 import { LEASE_TTL_MS, type SmallFiles } from './small-files.js'
 import type { Staging } from './staging.js'
 
-/** Limit of one read, so that its answer fits into memory. */
+/** Maximum length of one read, in bytes, so that the response fits into memory. */
 const READ_BYTES_MAX = 8 * 1024 * 1024
-/** With this much in memory, a file is written to the store. With twice as much, its clients must wait for this. */
+/**
+ * Number of bytes in memory at which a file is flushed to the store. At twice this amount, writers
+ * must wait for the flush.
+ */
 const MEMORY_BYTES = 16 * 1024 * 1024
-/** With this many pieces, a file is written to the store, because each change would take longer and longer. */
+/**
+ * Number of pieces at which a file is flushed to the store, because every change gets slower as the
+ * piece table grows.
+ */
 const PIECES_MAX = 8192
-/** A file that has less on this disk isn't moved into the cluster, because that would free little. */
+/**
+ * Minimum number of staged bytes for which a file is moved into the cluster. Moving less would free
+ * too little disk space.
+ */
 const MOVED_BYTES_MIN = 1024 * 1024
 
 export interface OpenFileComponents extends RemoteBaseComponents {
-  /** The cluster's time, for the times of new files. @default this machine's */
+  /**
+   * Source of the cluster's wall-clock time, used for file timestamps.
+   *
+   * @default the local clock
+   */
   clock?: WallClock
   files: Pick<FilesService, 'open' | 'complete' | 'withLoader'>
   store: Pick<ChunkStore, 'put' | 'get' | 'barrier'>
@@ -67,67 +103,88 @@ export interface OpenFileComponents extends RemoteBaseComponents {
   log: Log
   small: Pick<SmallFiles, 'store'>
   staging: Staging
-  /** Shared by all files: the bytes that they have in memory. */
+  /**
+   * Total number of bytes that all open files hold in memory. The counter is shared between them.
+   */
   memory: { usedBytes: number }
 }
 
-/** The entry that a file has in the namespace. */
+/** The committed state of an open file, as recorded in its namespace entry. */
 export interface CommittedFile {
-  /** 0: there is none yet. */
+  /** Version of the entry, or 0 if the file has no entry yet. */
   version: number
   id?: NamespaceId | undefined
   cid?: CID
   sizeBytes: number
 }
 
-/** A content that is stored on this disk. With a `base`, only its new chunks and manifests are. */
+/**
+ * A state of a file that has been flushed to the local store. If it has a `base`, only its new
+ * chunks and manifests are stored locally.
+ */
 export interface FlushedFile extends StoredContent {
   sizeBytes: number
-  /** The hash of the whole content, if the manifest has it. */
+  /** SHA-256 of the whole file, if its manifest contains one. */
   sha256: Uint8Array | undefined
-  /** All chunks and manifests of a small new file. */
+  /** All of the file's chunks and manifests. Set only for a small new file. */
   blocks?: readonly NewChunk[]
 }
 
-/** `bases`: the contents of the cluster that have the blocks which this disk lacks. */
+/**
+ * The result of storing a snapshot. `bases` are the files in the cluster that have the blocks which
+ * are missing locally.
+ */
 type ComposedFile = Omit<FlushedFile, 'sizeBytes' | 'base'> & { bases: readonly CID[] }
 
-/** The pieces of a file at one moment. */
+/** The pieces of a file at one point in time. */
 interface Snapshot {
   readonly id: number
-  /** One piece after it was written to the store. */
+  /**
+   * The snapshot's pieces. After a flush, they are replaced by a single piece that refers to the
+   * stored object.
+   */
   pieces: readonly FileRange[]
   sizeBytes: number
   revision: number
 }
 
-/** A state of the file that others may see. */
+/** A consistent state of the file that is ready to be committed and made visible to others. */
 export interface FinishedState {
-  /** The attributes that were changed since the last commit. */
+  /** The attributes that have changed since the last commit. */
   attributes: Partial<Attributes>
-  /** Undefined if only attributes have changed. */
+  /** Snapshot of the content, or undefined if only attributes have changed. */
   content: Snapshot | undefined
 }
 
 interface HeldLease {
   lease: SharedLease
-  /** The first snapshot that needs it. It ends when the cluster has that one, or a later one. */
+  /**
+   * ID of the first snapshot that needs the lease. The lease is released once the cluster has that
+   * snapshot or a later one.
+   */
   snapshot: number
-  /** The new bytes that were stored under it. */
+  /** Number of new bytes that were stored under the lease. */
   storedBytes: number
-  /** The size of the chunks that it keeps on this disk, if they count for {@link Staging}. */
+  /**
+   * Total size, in bytes, of the chunks that the lease keeps on the local disk, if they count
+   * against {@link Staging}.
+   */
   stagedBytes?: number
 }
 
+/** The readable and writable content of one open file, including its uncommitted changes. */
 export class OpenFile {
   /** Number of open handles. */
   handles = 0
   isClosed = false
   committed: CommittedFile
   attributes: Attributes
-  /** True if the file has a base only because its own bytes were moved into the cluster since the last commit. */
+  /**
+   * True if the file has a base only because its own data was moved into the cluster since the last
+   * commit.
+   */
   isOwnBase = false
-  /** The attributes that were set since {@link finish} was called. */
+  /** The attributes that have been set since the last call to {@link finish}. */
   #changedAttributes: Partial<Attributes> = {}
   #finished: FinishedState | undefined
   readonly #components: OpenFileComponents
@@ -135,29 +192,36 @@ export class OpenFile {
   readonly #contents: Contents
   readonly #flushes = new SerialQueue()
   #layout: FileLayout
-  /** They keep the chunks that were stored since the last commit. */
+  /** Leases that protect the chunks stored since the last commit from garbage collection. */
   #leases: HeldLease[] = []
-  /** Contents of which all chunks are on this disk. */
+  /** CIDs of the objects whose chunks are all on the local disk. */
   readonly #stored = new Set<string>()
-  /** The sizes of the states that were written to the store. */
+  /** Sizes of the states that have been flushed to the store, by CID. */
   readonly #flushed = new Map<string, number>()
-  /** The last state that was moved into the cluster, if that was after the last commit. */
+  /** CID of the most recent state that was moved into the cluster since the last commit, if any. */
   #moved: CID | undefined
-  /** Buffers that only the layout uses. */
+  /** Buffers that only the layout references, and that can therefore be freed after a flush. */
   readonly #ownBuffers = new WeakSet<ArrayBufferLike>()
-  /** The ends of the chunks in which writes began or ended since the last flush, and the size of these chunks. */
+  /**
+   * The chunks in which writes have started or ended since the last flush: their end offsets and
+   * their total size.
+   */
   #touched = { borders: new Set<number>(), sizeBytes: 0 }
-  /** The part of the shared memory that is counted for this file. */
+  /** This file's current contribution to the shared memory counter. */
   #countedBytes = 0
-  /** Writes the content to the store, because it takes much memory. */
+  /** The running flush that was started to free memory, if any. */
   #makingRoom: Promise<unknown> | undefined
-  /** Why the store has refused what was written, for example because the disk is full. */
+  /** The error from the last flush if it failed, for example because the disk is full. */
   #failure: { error: unknown } | undefined
-  /** Counts the changes of the content. */
+  /** Counter that is incremented on every change to the content. */
   #revision = 0
   #committedRevision = 0
 
-  /** @param placeOf returns where the file is now */
+  /**
+   * Creates an open file whose initial content is its committed state.
+   *
+   * @param placeOf returns the file's current location in the namespace
+   */
   constructor(
     components: OpenFileComponents,
     committed: CommittedFile,
@@ -170,33 +234,40 @@ export class OpenFile {
     this.committed = committed
     this.attributes = attributes
     this.#layout = layoutOf(committed)
-    // A new file must get an entry, even if nothing is written to it.
+    // Mark a new file as changed, because it needs an entry even if nothing is written to it.
     if (committed.version === 0) this.#revision++
   }
 
+  /** Current size of the file in bytes, including uncommitted changes. */
   get sizeBytes(): number {
     return this.#layout.sizeBytes
   }
 
-  /** Whether there are changes that are not committed. */
+  /** Whether the file has uncommitted changes. */
   get isChanged(): boolean {
     return this.#finished !== undefined || this.isUnfinished
   }
 
-  /** Whether a client has made changes that others must not see yet. */
+  /**
+   * Whether the file has changes that are not part of a finished state, and so must not be visible
+   * to others yet.
+   */
   get isUnfinished(): boolean {
     const finished = this.#finished?.content?.revision ?? this.#committedRevision
     return this.#revision !== finished || Object.keys(this.#changedAttributes).length > 0
   }
 
-  /** The state that the next commit makes visible to others. Undefined if nothing has changed. */
+  /**
+   * The state that the next commit will make visible to others, or undefined if no finished state
+   * is waiting.
+   */
   get finished(): FinishedState | undefined {
     return this.#finished
   }
 
   /**
-   * Call it when a client has closed or synced the file: then its state may be committed. Changes that are made later are not
-   * part of the commit, so that others never see a half-written file.
+   * Marks the current state as ready to commit. Call this when a client closes or syncs the file.
+   * Later changes are not part of that commit, so that others never see a half-written file.
    */
   finish(): void {
     if (!this.isUnfinished) return
@@ -207,7 +278,10 @@ export class OpenFile {
     this.#finished = { attributes, content: hasNewContent ? this.#snapshot() : undefined }
   }
 
-  /** Call it for all pieces that are used outside of the layout, so that their buffers aren't freed. */
+  /**
+   * Marks the pieces' buffers as shared, so that a flush does not free them. Must be called for all
+   * pieces that are used outside the layout.
+   */
   #share(pieces: readonly FileRange[]): readonly FileRange[] {
     for (const { bytes } of pieces) if (bytes) this.#ownBuffers.delete(bytes.buffer)
     return pieces
@@ -218,16 +292,25 @@ export class OpenFile {
     return { ...this.#layout.snapshot(), sizeBytes, revision: this.#revision }
   }
 
-  /** Number of bytes in memory that are not in the store yet. */
+  /** Number of bytes in memory that have not been flushed to the store yet. */
   get memoryBytes(): number {
     return this.#layout.memoryBytes
   }
 
-  /** The bytes that are kept for changes that are not committed. Overwritten ones count until the next commit. */
+  /**
+   * Number of bytes held for uncommitted changes. Overwritten data still counts until the next
+   * commit.
+   */
   get uncommittedBytes(): number {
     return this.#leases.reduce((sum, { storedBytes }) => sum + storedBytes, this.memoryBytes)
   }
 
+  /**
+   * Reads up to `length` bytes at `offset`, including uncommitted changes. Returns fewer bytes at
+   * the end of the file.
+   *
+   * @throws INVALID_ARGUMENT if `length` exceeds 8 MiB
+   */
   async read(offset: number, length: number, options: AbortOptions = {}): Promise<Uint8Array> {
     if (length > READ_BYTES_MAX) {
       throw new DpsError('INVALID_ARGUMENT', `a read of ${length} bytes is too long`)
@@ -249,9 +332,11 @@ export class OpenFile {
   }
 
   /**
-   * Like `SEEK_DATA` and `SEEK_HOLE`. In stored contents, only whole chunks of zeros are holes.
+   * Finds the next data or hole, like `SEEK_DATA` and `SEEK_HOLE`. In stored data, only whole
+   * chunks of zeros count as holes.
    *
-   * @returns the first such offset from `offset` on, or the size of the file
+   * @returns the first matching offset at or after `offset`, or the size of the file if there is
+   *   none
    */
   async seek(offset: number, wanted: 'data' | 'hole'): Promise<number> {
     const { sizeBytes } = this
@@ -274,7 +359,8 @@ export class OpenFile {
     if (bytes !== undefined) return bytes
     if (cid === undefined) return new Uint8Array(length)
     const view = piece.base && (await this.#view())
-    // Once the content is committed, its own holders have it. Those of its base lack the changes.
+    // Once this object is committed, read it from its own holders, because the holders of its base
+    // don't have the changes.
     const isCommitted = view !== undefined && contentOf(view, cid.bytes) !== undefined
     const base = isCommitted
       ? undefined
@@ -284,12 +370,18 @@ export class OpenFile {
     return this.#contents.read({ cid, ...(base && { base }) }, cidOffset, length, options)
   }
 
-  /** A base may be freed as soon as a commit has replaced it. Then the committed content has the same chunks. */
+  /**
+   * Returns a base that the cluster still has. A base may be freed as soon as a commit replaces it,
+   * but the committed file then has the same chunks.
+   */
   #keptBase(view: View, base: CID): CID {
     return contentOf(view, base.bytes) === undefined ? (this.committed.cid ?? base) : base
   }
 
-  /** A later state shares chunks with the committed one, which this node may have freed if it isn't their holder. */
+  /**
+   * Returns the committed file as the base for a later flushed state. The two share chunks, which
+   * this node may have freed if it is not their holder.
+   */
   #baseOfOwn(cid: CID): CID | undefined {
     const { cid: committed } = this.committed
     return this.#flushed.has(String(cid)) && !cid.equals(committed) ? committed : undefined
@@ -300,8 +392,11 @@ export class OpenFile {
   }
 
   /**
-   * @param pieces their bytes must not change any more
-   * @param options.isOwner nothing else uses the buffers below these bytes, so they are freed when they are stored
+   * Writes pieces at `offset`, and flushes the file if too much data is held in memory.
+   *
+   * @param pieces the data to write, which must not be modified afterwards
+   * @param options.isOwner true if nothing else uses the underlying buffers, so that they can be
+   *   freed once they are stored
    */
   async write(
     offset: number,
@@ -312,7 +407,7 @@ export class OpenFile {
     checkSize(end)
     if (this.#failure !== undefined && this.memoryBytes > MEMORY_BYTES) {
       const { error } = this.#failure
-      // Later writes succeed again if this does.
+      // Retry the flush in the background. If it succeeds, later writes are accepted again.
       this.flush().catch(() => {})
       throw error
     }
@@ -324,6 +419,11 @@ export class OpenFile {
     await this.#makeRoom()
   }
 
+  /**
+   * Truncates the file, or extends it with zeros, to the given size.
+   *
+   * @throws INVALID_ARGUMENT if the size exceeds the maximum file size
+   */
   resize(sizeBytes: number): void {
     checkSize(sizeBytes)
     if (sizeBytes === this.sizeBytes) return
@@ -331,11 +431,11 @@ export class OpenFile {
     this.#changed()
   }
 
-  /** Replaces a range by one of another file. They share the chunks. */
+  /** Copies a byte range from another open file into this one. The two files share the chunks. */
   async copyFrom(source: OpenFile, from: number, offset: number, length: number): Promise<void> {
     if (source.memoryBytes > 0) await source.flush()
     const pieces = source.#share(source.#layout.range(from, length))
-    // Chunks that are not committed yet are kept only by leases.
+    // Share the source's leases, because nothing else protects its uncommitted chunks.
     const snapshot = Number.POSITIVE_INFINITY
     const own = new Set(this.#leases.map(({ lease }) => lease))
     const leases = source.#leases.map(({ lease, storedBytes }) => ({
@@ -355,12 +455,13 @@ export class OpenFile {
     await written
   }
 
+  /** Updates the given attributes. They become visible to other nodes with the next commit. */
   setAttributes(changed: Partial<Attributes>): void {
     this.attributes = { ...this.attributes, ...changed }
     this.#changedAttributes = { ...this.#changedAttributes, ...changed }
   }
 
-  /** Call it after each change of the layout. */
+  /** Updates the shared memory counter. Must be called after every change to the layout. */
   #countMemory(): void {
     const { memory } = this.#components
     memory.usedBytes += this.memoryBytes - this.#countedBytes
@@ -373,7 +474,10 @@ export class OpenFile {
     this.setAttributes({ mtimeNs: nowNs(this.#components.clock) })
   }
 
-  /** A small write takes a whole chunk on the disk. */
+  /**
+   * Records that the chunk at `offset` was modified, because even a small write takes up a whole
+   * chunk on disk.
+   */
   #touch(offset: number): void {
     const border = borderAfter(AUTO_CHUNKING, offset)
     if (this.#touched.borders.has(border)) return
@@ -381,10 +485,13 @@ export class OpenFile {
     this.#touched.sizeBytes += chunkSizeAt(AUTO_CHUNKING, offset)
   }
 
-  /** Above 1 if the changes in memory should be written to the store, and above 2 if writers must wait for that. */
+  /**
+   * How close the pending changes are to their limits. Above 1, the file should be flushed; above
+   * 2, writers must wait for the flush.
+   */
   get #fullness(): number {
     const { memory, staging } = this.#components
-    // On a small disk, the memory of all files must fit into the staging too.
+    // On a small disk, the data that all files hold in memory must also fit into the staging space.
     if (memory.usedBytes > Math.min(memoryFor('openFiles'), 2 * staging.limitBytes)) return Infinity
     return Math.max(
       this.memoryBytes / MEMORY_BYTES,
@@ -399,14 +506,16 @@ export class OpenFile {
     this.#makingRoom ??= this.flush().finally(() => {
       this.#makingRoom = undefined
     })
-    // Otherwise the next writes are accepted meanwhile.
+    // Apply backpressure only when far over the limit. Otherwise keep accepting writes during the
+    // flush.
     if (fullness > 2) await this.#makingRoom
     else this.#makingRoom.catch(() => {})
   }
 
   /**
-   * Writes a state to the store, by default the current one. Its chunks are kept while the file is open, but they are
-   * durable only after a barrier. If the staging is full, the current state moves on into the cluster.
+   * Writes a snapshot, by default the current state, to the local store. Its chunks are kept while
+   * the file is open, but are durable only after a barrier. If the staging space is full, the
+   * current state is then moved into the cluster.
    */
   async flush(state?: Snapshot): Promise<FlushedFile> {
     try {
@@ -425,7 +534,8 @@ export class OpenFile {
     this.#touched = { borders: new Set(), sizeBytes: 0 }
     const { bases, ...stored } = await this.#store(state)
     const { cid } = stored
-    // A content can be read with only one base. A finished state needs no room, because its commit follows.
+    // A stored object can have only one base, so a state with several must be moved into the
+    // cluster. A finished state is not moved to free space, because it is about to be committed.
     const moved =
       bases.length > 1
         ? await this.#move(cid, state, bases)
@@ -438,14 +548,15 @@ export class OpenFile {
     if (base === undefined) this.#stored.add(String(cid))
     else this.#stored.delete(String(cid))
     this.#flushed.set(String(cid), sizeBytes)
-    // Until the commit, the leases keep the chunks, and then the cluster does. Only an open file needs more.
+    // The leases protect the chunks until the commit, and the cluster does afterwards. Only a file
+    // that is still open needs its own handle on them.
     if (this.handles > 0 && !moved) await this.#contents.keep(content)
     const later = this.#finished?.content
     if (later !== undefined && later.id > id) later.pieces = settled(later.pieces, id, content)
     state.pieces =
       sizeBytes === 0 ? [] : [{ offset: 0, length: sizeBytes, ...content, cidOffset: 0 }]
     this.#layout.settle(id, content)
-    // The blocks of a small file are sent to its holders later.
+    // Don't free the buffers of a small file, because its blocks are sent to the holders later.
     for (const { bytes } of stored.blocks === undefined ? pieces : []) {
       if (bytes && this.#ownBuffers.delete(bytes.buffer)) freeMemory(bytes)
     }
@@ -456,7 +567,11 @@ export class OpenFile {
     return { ...stored, ...content, sizeBytes }
   }
 
-  /** If the cluster can't take the state now, it stays on this disk. Writes then go on while that has room. */
+  /**
+   * Moves a flushed state into the cluster if the staging space is full. If the cluster cannot
+   * accept it now, the state stays on the local disk, and writes continue for as long as that has
+   * free space.
+   */
   async #moveIfFull(
     cid: CID,
     state: Snapshot,
@@ -482,15 +597,22 @@ export class OpenFile {
     return this.#components.staging.move({ cid, sizeBytes, sources, place: this.#placeOf() })
   }
 
-  /** The contents of the cluster that have the blocks of a state which this disk lacks. */
+  /**
+   * Returns the files in the cluster that have those blocks of a state that are missing from the
+   * local disk.
+   */
   sourcesWith(bases: readonly CID[]): CID[] {
     const { cid } = this.committed
-    // A comparison with the committed content loads its manifests, perhaps from a vault.
+    // Omit the committed file if a base already covers it, because comparing against it loads its
+    // manifests, possibly from a vault.
     const isCovered = bases.some((base) => base.equals(cid) || base.equals(this.#moved))
     return cid === undefined || isCovered ? [...bases] : [...bases, cid]
   }
 
-  /** The cluster has this snapshot now. A finished state that waits for its commit may need older chunks. */
+  /**
+   * Replaces the leases of a snapshot that has been moved into the cluster. Keeps the leases that a
+   * finished state still needs for its pending commit.
+   */
   #replaceLeases(lease: SharedLease, snapshot: number): Promise<void> {
     const needed = this.#finished?.content?.id ?? 0
     const isReplaced = (held: HeldLease) => needed < held.snapshot && held.snapshot <= snapshot
@@ -531,7 +653,10 @@ export class OpenFile {
     return { ...composed, bases }
   }
 
-  /** Afterwards, each manifest of the parts is on this disk or in the first base. */
+  /**
+   * Converts pieces into parts for composing a file, fetching data where necessary. Afterwards,
+   * every manifest of the parts is either on the local disk or in the first base.
+   */
   async #partsOf(
     pieces: readonly FileRange[],
     lease: Lease,
@@ -557,21 +682,27 @@ export class OpenFile {
     return { parts, bases }
   }
 
-  /** A whole content is shared as it is, without new manifests. */
+  /**
+   * Converts a piece to a part. A piece that covers a whole stored object is shared as is, without
+   * new manifests.
+   */
   #partOf(piece: FileRange): FilePart {
     const { cid, cidOffset, length } = piece
     const isWhole = cidOffset === 0 && this.#flushed.get(String(cid)) === length
     return cid !== undefined && isWhole ? { cid } : partOf(piece)
   }
 
-  /** Call it after the commit of a finished state. */
+  /**
+   * Records that a finished state has been committed, and releases the leases that are no longer
+   * needed.
+   */
   async committedAs(committed: CommittedFile, state: FinishedState): Promise<void> {
     this.committed = committed
     if (this.#finished === state) this.#finished = undefined
     if (state.content === undefined) return
     const { id, revision } = state.content
     this.#committedRevision = revision
-    // From now on, the references of the cluster keep the chunks, perhaps on other nodes.
+    // From now on, the cluster's references protect the chunks, possibly on other nodes.
     this.#stored.delete(String(committed.cid))
     this.isOwnBase = false
     this.#moved = undefined
@@ -582,12 +713,13 @@ export class OpenFile {
     const unneeded = this.#leases.filter(isUnneeded)
     this.#leases = this.#leases.filter((held) => !isUnneeded(held))
     for (const { stagedBytes = 0 } of unneeded) this.#components.staging.usedBytes -= stagedBytes
-    // The leases may have kept the contents that were fetched.
+    // Fetched objects may have been protected only by these leases, so they no longer count as
+    // stored.
     for (const key of this.#stored) if (!this.#flushed.has(key)) this.#stored.delete(key)
     await Promise.all(unneeded.map(({ lease }) => lease.release()))
   }
 
-  /** Continues with the content that another node has committed. Changes are dropped. */
+  /** Switches to a version that another node has committed, discarding any local changes. */
   replace(committed: CommittedFile, attributes: Attributes): void {
     this.#finished = undefined
     this.#changedAttributes = {}
@@ -599,7 +731,7 @@ export class OpenFile {
     this.#contents.retain(committed.cid === undefined ? [] : [committed.cid])
   }
 
-  /** Frees everything that the file keeps. What was not committed is lost. */
+  /** Releases the file's memory, read handles and leases. Uncommitted changes are lost. */
   async close(): Promise<void> {
     this.isClosed = true
     await this.#flushes.settled()
@@ -610,7 +742,10 @@ export class OpenFile {
   }
 }
 
-/** Pieces without stored contents, as one range of memory. */
+/**
+ * Concatenates in-memory and zero pieces into one buffer. The pieces must not refer to stored
+ * objects.
+ */
 function joined(pieces: readonly FileRange[], sizeBytes: number): Uint8Array {
   const only = pieces.length === 1 ? pieces[0]?.bytes : undefined
   if (only !== undefined) return only

@@ -1,4 +1,24 @@
-/** The open files of this node, and the clients that have opened them. */
+/**
+ * Provides POSIX-style file access (open, sync, lock, rename, unlink and close) to the clients of
+ * this node, such as a mount.
+ *
+ * The consistency model is close-to-open, as in NFS. All handles on a file on this node share one
+ * `OpenFile` and see each other's writes immediately. Other nodes see changes only after a sync,
+ * unlock or close commits them (see `write-back.ts`), and opening or locking a file picks up the
+ * latest committed version. Without locks, the last commit wins. A handle opened with an expected
+ * version is the exception: it shares nothing, and its commit fails if the entry has changed.
+ *
+ * Every operation that modifies a file's namespace entry runs in that file's `commits` queue, so
+ * that a commit cannot race with a rename or unlink and bring back the old name.
+ *
+ * Partial writes must never become visible. A client holds its handles under a lease, and if it
+ * stops renewing the lease, its unfinished changes are discarded instead of committed. If this node
+ * loses its lock session, the locked files are fenced: their changes are dropped and they must be
+ * reopened, because another node may now hold the locks.
+ *
+ * If the commit of a closed file fails, the file stays in memory and the commit is retried in the
+ * background until it succeeds or the node stops.
+ */
 import { randomUUID } from 'node:crypto'
 import {
   type AbortOptions,
@@ -63,20 +83,29 @@ import { SmallFiles } from './small-files.js'
 import { Staging, type StagingComponents } from './staging.js'
 import { WriteBack, type WriteBackComponents, type WriteBackOptions } from './write-back.js'
 
-/** The handles of a client that is silent for this long are closed. */
+/** Idle time after which a client's lease expires and its handles are closed. */
 const LEASE_MS = 60_000
-/** Time between two attempts to commit closed files. */
+/** Interval between attempts to commit files that have been closed. */
 const RETRY_MS = 5_000
-/** Without a majority, nothing can be committed, so the node doesn't wait longer when it stops. */
+/**
+ * Maximum time to wait for pending commits when the node stops. The wait is limited because nothing
+ * can be committed without a quorum.
+ */
 const STOP_MS = 4_000
-/** Locked ranges of all people through this node. Every member keeps them. */
+/**
+ * Maximum number of byte ranges that all users together can lock through this node. Every member
+ * has to store them.
+ */
 const LOCKED_RANGES_MAX = 65_536
 const FILE_LOCK_KINDS = ['flock', 'range', 'mapping'] as const
-/** The errors of a commit whose entry is no longer the expected one. */
+/** Error codes of a commit that found a different entry than it expected. */
 const CONFLICTS: ReadonlySet<string> = new Set(['ABORTED', 'ALREADY_EXISTS', 'NOT_FOUND'])
-/** The errors of a commit whose caller has lost the right to it. */
+/** Error codes of a commit whose caller no longer has permission to write. */
 const REFUSALS: ReadonlySet<string> = new Set(['PERMISSION_DENIED', 'UNAUTHENTICATED'])
-/** On each node. Twice the quota, because programs write some ranges more than once before they close a file. */
+/**
+ * Per-node budget for uncommitted changes under a quota. It is twice the quota, because programs
+ * may write a range more than once before closing the file.
+ */
 const OPEN_FILES_BUDGET = {
   ...UPLOADS_BUDGET,
   factor: 2,
@@ -103,16 +132,20 @@ export interface OpenOptions extends HandleOwner {
   /** Identifies the client, so that its handles can be closed together. */
   client: string
   canWrite?: boolean
-  /** Like `O_CREAT` of open(2). The next three are `O_EXCL`, `O_TRUNC` and `O_APPEND`. */
+  /**
+   * Creates the file if it does not exist, like `O_CREAT` in open(2). The next three options
+   * correspond to `O_EXCL`, `O_TRUNC` and `O_APPEND`.
+   */
   create?: boolean
   exclusive?: boolean
   truncate?: boolean
   append?: boolean
-  /** Commits a new file before the call returns. */
+  /** Commits a newly created file before the call returns. */
   wait?: boolean
   /**
-   * The version that the file must have; 0: there must be none. The handle then shares nothing with others. A commit
-   * fails with ABORTED or ALREADY_EXISTS if the entry was changed meanwhile, and the changes are dropped.
+   * Version that the file must have; 0 means that it must not exist. With this option, the handle
+   * does not share its state with other handles. If the entry changes in the meantime, the commit
+   * fails with ABORTED or ALREADY_EXISTS and the changes are discarded.
    */
   version?: number
   attributes?: Partial<Attributes>
@@ -125,8 +158,9 @@ interface RenameOptions {
 }
 
 /**
- * Files that are changed in place, with close-to-open consistency: other nodes see the changes after `sync`, `unlock`
- * or `close`. Paths are those of `Namespace`. An `owner` is the name of the principal that opened the handle.
+ * Manages files that are modified in place, with close-to-open consistency: other nodes see the
+ * changes after `sync`, `unlock` or `close`. Paths follow the same rules as in `Namespace`. An
+ * `owner` is the name of the principal that opened the handle.
  */
 export class OpenFiles implements Part {
   readonly serviceId = 'open-files'
@@ -137,12 +171,15 @@ export class OpenFiles implements Part {
   readonly #lockedRanges = new FairLimit(LOCKED_RANGES_MAX)
   readonly #handles = new Handles()
   readonly #files = new NamedFiles()
-  /** Closed files whose changes could not be committed yet. */
+  /** Closed files whose commit has failed and will be retried. */
   readonly #unsaved = new Set<NamedFile>()
-  /** The files under a quota that may have uncommitted changes, also those that have lost their path. */
+  /**
+   * Files under a quota that may have uncommitted changes, including files that no longer have a
+   * path.
+   */
   readonly #changing = new Set<NamedFile>()
   readonly #worker: PacedWorker
-  /** Commits of closed files that have not ended yet. */
+  /** Commits of closed files that are still in progress. */
   readonly #releases = new Set<Promise<void>>()
   #nextId = 0
   readonly #stopping = new AbortController()
@@ -165,6 +202,10 @@ export class OpenFiles implements Part {
     )
   }
 
+  /**
+   * Starts the background maintenance, measures the staging space, and starts tracking moves made
+   * by other nodes.
+   */
   async start(): Promise<void> {
     this.#worker.start()
     await this.#components.staging.measure().catch(() => {})
@@ -172,9 +213,12 @@ export class OpenFiles implements Part {
     this.#following = this.#files.follow(this.#components, { signal }).catch(() => {})
   }
 
-  /** Commits the files that were closed, if the cluster answers. */
+  /**
+   * Closes all handles, discarding unfinished writes, and waits briefly for the closed files to be
+   * committed. Then releases this node's locks.
+   */
   async stop(): Promise<void> {
-    // Its step may be a commit that waits for room.
+    // Don't wait for the worker yet, because it may be in a commit that is waiting for free space.
     const tidied = this.#worker.stop()
     const ended = this.#handles.takeSilent(0).map((client) => this.#abandon(client))
     const all = Promise.allSettled([tidied, ...ended, ...this.#releases])
@@ -188,16 +232,22 @@ export class OpenFiles implements Part {
     await this.#locks.stop()
   }
 
-  /** See {@link WriteBack.endSharedWrites}. */
+  /**
+   * Finishes the shared writes, so that garbage collection can free what their leases protect. See
+   * {@link WriteBack.endSharedWrites}.
+   */
   endSharedWrites(): Promise<void> {
     return this.#writeBack.endSharedWrites()
   }
 
   /**
-   * Opens or creates a file. A client that stays silent for a minute loses its handles: see {@link keepOpen}.
+   * Opens or creates a file. A client that is idle for a minute loses its handles; see
+   * {@link keepOpen}.
    *
-   * @throws NOT_FOUND without `create`; ALREADY_EXISTS with `create` and `exclusive`; FAILED_PRECONDITION for a folder
-   * or symlink; ABORTED if the file has another version; RESOURCE_EXHAUSTED with too many clients or handles
+   * @throws NOT_FOUND if the file does not exist and `create` is not set; ALREADY_EXISTS if it
+   *   exists and both `create` and `exclusive` are set; FAILED_PRECONDITION for a folder or
+   *   symbolic link; ABORTED if the file is not at the expected version; RESOURCE_EXHAUSTED if
+   *   there are too many clients or handles
    */
   async open(
     path: string,
@@ -223,15 +273,21 @@ export class OpenFiles implements Part {
     return { handle, created }
   }
 
-  /** Finds an open handle. @throws FAILED_PRECONDITION if this owner has no such handle */
+  /**
+   * Returns an open handle by ID.
+   *
+   * @throws FAILED_PRECONDITION if the owner has no such handle
+   */
   handle(id: number, owner: string): Handle {
     return this.#handles.get(id, owner)
   }
 
   /**
-   * Like {@link handle}, and marks the handle as writing. Call it before each change.
+   * Returns an open handle, as {@link handle} does, and marks it as writing. Call this before every
+   * change.
    *
-   * @throws FAILED_PRECONDITION also if the file is open only for reading, or its lock or its writes were lost
+   * @throws FAILED_PRECONDITION if there is no such handle, the handle is read-only, or the file
+   *   has lost a lock or some writes
    */
   writable(id: number, owner: string, { caller }: CallOptions = {}): Handle {
     const handle = this.handle(id, owner)
@@ -245,10 +301,11 @@ export class OpenFiles implements Part {
   }
 
   /**
-   * Call it before a change that makes the file this large.
+   * Checks that the quotas allow a file to reach `sizeBytes`. Call this before making the change.
    *
-   * @param writtenBytes the new bytes that the change brings
-   * @throws RESOURCE_EXHAUSTED if a folder above has no room for it
+   * @param writtenBytes the number of new bytes that the change writes
+   * @throws RESOURCE_EXHAUSTED if the change would exceed the quota of a folder that contains the
+   *   file
    */
   async checkRoom({ named }: Handle, sizeBytes: number, writtenBytes = 0): Promise<void> {
     const { quotaFolder, place, file } = named
@@ -266,7 +323,12 @@ export class OpenFiles implements Part {
       )
   }
 
-  /** Without this, a client could fill the node by overwriting, or by writing to removed files. @throws RESOURCE_EXHAUSTED */
+  /**
+   * Limits the uncommitted data under a quota. Without this check, a client could fill the node's
+   * disk by overwriting the same range or by writing to removed files.
+   *
+   * @throws RESOURCE_EXHAUSTED if the limit is exceeded
+   */
   #checkUncommitted(view: View, named: NamedFile, quotaFolder: number): void {
     const [quota] = quotasAbove(view, quotaFolder)
     if (quota === undefined) return
@@ -289,7 +351,10 @@ export class OpenFiles implements Part {
     }
   }
 
-  /** Drops changes that can never be committed. Otherwise the next commit of somebody else would take them along. */
+  /**
+   * Rethrows a commit error, first discarding the changes if they can never be committed. Otherwise
+   * another caller's next commit would include them.
+   */
   #failed(named: NamedFile, error: unknown): never {
     const { code } = toDpsError(error)
     const isRefused = named.caller !== undefined && REFUSALS.has(code)
@@ -298,24 +363,27 @@ export class OpenFiles implements Part {
   }
 
   /**
-   * Resolves when all changes that were made before are committed, like fsync(2).
+   * Commits all changes made to the file so far and waits for the commit, like fsync(2).
    *
-   * @throws FAILED_PRECONDITION if the lock or the writes of the file were lost; the errors of the commit
+   * @throws FAILED_PRECONDITION if the file has lost a lock or some writes; any error from the
+   *   commit
    */
   async sync(handle: Handle): Promise<void> {
     const { named } = handle
     checkWhole(named)
     handle.isWriting = false
     await this.#commit(named, { isUrgent: true })
-    // Nothing is committed if the lock was lost meanwhile.
+    // Check again, because nothing is committed if the lock was lost in the meantime.
     checkWhole(named)
   }
 
   /**
-   * Resolves when the changes of the file are committed. If this fails, it is tried again until it succeeds, or until the
-   * node stops. The changes of a file that was opened with a version are dropped instead.
+   * Closes a handle and resolves once the file's changes are committed. A failed commit is retried
+   * in the background until it succeeds or the node stops. If the file was opened with an expected
+   * version, its changes are discarded instead.
    *
-   * @param options.discard drops the changes, if this handle has made some. Then all other handles of the file fail too, because they share them.
+   * @param options.discard discards the unfinished changes if this handle made any. All other
+   *   handles on the file then fail too, because they share those changes
    */
   async close(handle: Handle, { discard = false } = {}): Promise<void> {
     if (!this.#handles.remove(handle)) return
@@ -325,7 +393,8 @@ export class OpenFiles implements Part {
       await this.#closed(handle, discard)
     } finally {
       if (named.claim?.handle === handle.id) named.claim = undefined
-      // If this fails, the cluster doesn't answer, and the locks end by themselves.
+      // A failure here means that the cluster is unreachable, in which case the locks expire on
+      // their own.
       await Promise.allSettled([this.#unlockAll(handle), this.#mappings.release(handle.id)])
     }
   }
@@ -333,11 +402,13 @@ export class OpenFiles implements Part {
   async #closed({ named, isWriting }: Handle, discard: boolean): Promise<void> {
     if (discard && isWriting && named.file.isUnfinished) {
       named.lost = 'writes'
-      // Commits the changes of handles that were closed before. Only this handle's changes are lost.
+      // Commit the changes of handles that were closed earlier, so that only the unfinished changes
+      // are lost.
       await named.commits.run(() => this.#writeBack.commitNow(named)).catch(() => {})
       this.#files.forget(named)
     }
-    // Otherwise the changes belong to other handles, and may be half of what their clients are writing.
+    // Don't commit if the changes belong to other open handles, whose clients may be in the middle
+    // of writing.
     if (!isWriting && named.file.handles > 0) return
     const release = this.#release(named)
     this.#releases.add(release)
@@ -350,13 +421,15 @@ export class OpenFiles implements Part {
       await this.#commit(named)
     } catch (err) {
       this.#components.log.warn({ err, path }, 'could not commit a closed file yet')
-      // Its client tries again, and each attempt would wait here with a content of its own.
+      // Drop a conditional write, because its client retries, and every attempt would otherwise
+      // stay queued here with its own copy of the data.
       if (named.isConditional) this.#lose(named, 'writes')
       this.#unsaved.add(named)
       throw err
     }
     this.#unsaved.delete(named)
-    // It was opened again. If it has also been closed again, the other call goes on.
+    // Keep the file if it has been reopened. If it has also been closed again, that call finishes
+    // the cleanup.
     const isPending = file.isChanged && named.place !== undefined
     if (file.handles > 0 || file.isClosed || isPending) return
     this.#files.forget(named)
@@ -365,11 +438,11 @@ export class OpenFiles implements Part {
   }
 
   /**
-   * Locks a byte range of the file against owners on all nodes. After that, the file has the content that the last
-   * owner has committed.
+   * Acquires a cluster-wide lock on a byte range of the file, and then refreshes the file to the
+   * content that the previous lock owner committed.
    *
-   * @param options.waits waits while another owner has the range, instead of answering `refused`
-   * @throws RESOURCE_EXHAUSTED with too many locks
+   * @param options.waits waits while another owner holds the range, instead of returning `refused`
+   * @throws RESOURCE_EXHAUSTED if there are too many locks
    */
   async lock(
     { id, named, client: { party } }: Handle,
@@ -392,20 +465,24 @@ export class OpenFiles implements Part {
   }
 
   /**
-   * Makes the client of the handle the only one, on all nodes, that may map the file into memory. The claim ends with the handle.
+   * Gives the handle's client the exclusive, cluster-wide right to memory-map the file. The claim
+   * is released when the handle is closed.
    *
-   * @returns false if another client has it
+   * @returns false if another client holds the claim
    */
   async claimMapping(handle: Handle, { caller }: CallOptions = {}): Promise<boolean> {
     const { id, named } = handle
     const file = await this.#lockedFile(named, 'mapping')
-    // It may have been closed meanwhile.
+    // The handle may have been closed in the meantime.
     if (!this.#handles.find(id) || !(await this.#mappings.claim(handle, file))) return false
     named.claim = { ...named.claim, handle: id, caller }
     return true
   }
 
-  /** After a time without the cluster, a client may go on only if no other machine has used the file. */
+  /**
+   * Reacquires a mapping claim after the node lost contact with the cluster. The client may
+   * continue only if no other machine has used the file in the meantime.
+   */
   async #claimAgain(named: NamedFile, handle: number): Promise<void> {
     const isGranted = await this.#mappings.renew(handle)
     const entry = this.#files.locate(named, await this.#components.metadata.read())
@@ -414,14 +491,17 @@ export class OpenFiles implements Part {
     else if (named.claim) named.claim.isLost = false
   }
 
-  /** A new file is committed first, because only then can other nodes know it. */
+  /**
+   * Returns the identity under which a file is locked. A new file is committed first, because other
+   * nodes cannot know about it until then.
+   */
   async #lockedFile(named: NamedFile, kind: LockKind): Promise<LockedFile> {
     const { file } = named
     if (named.place !== undefined && file.committed.version === 0) {
       const isEmpty = file.sizeBytes === 0 && !named.isConditional
       await this.#commit(named, { isUrgent: true, isNew: isEmpty }).catch(async (error) => {
         if (!isEmpty || toDpsError(error).code !== 'ALREADY_EXISTS') throw error
-        // Another node has created it at the same time, so both have opened the same file.
+        // Another node created the file concurrently, so treat both as having opened the same file.
         const entry = this.#files.locate(named, await this.#components.metadata.read())
         if (entry?.kind !== 'file') throw error
         if (file.sizeBytes > 0) await this.#commit(named, { isUrgent: true })
@@ -435,9 +515,11 @@ export class OpenFiles implements Part {
   }
 
   /**
-   * Unlocks a range after the changes are committed, so that the next owner sees them.
+   * Commits the file's changes and then unlocks a byte range, so that the next lock owner sees the
+   * changes.
    *
-   * @throws RESOURCE_EXHAUSTED if that would split a range, and there are too many locks; the errors of the commit
+   * @throws RESOURCE_EXHAUSTED if unlocking would split a range and there are too many locks; any
+   *   error from the commit
    */
   async unlock(
     { named }: Handle,
@@ -468,7 +550,10 @@ export class OpenFiles implements Part {
     })
   }
 
-  /** Locking and unlocking join and split ranges, so only the state knows their number. */
+  /**
+   * Updates the number of ranges charged for a lock from the replicated state, because locking and
+   * unlocking can merge and split ranges.
+   */
   #countRanges(named: NamedFile, key: string, view: View): void {
     const held = named.locks.get(key)
     if (held !== undefined)
@@ -485,7 +570,10 @@ export class OpenFiles implements Part {
     }
   }
 
-  /** For clients that close a file without unlocking it, or that are gone. */
+  /**
+   * Releases all locks acquired through a handle, for clients that close a file without unlocking
+   * it or that have disappeared.
+   */
   async #unlockAll({ id, named }: Handle): Promise<void> {
     for (const [key, { file, owner, handle }] of named.locks) {
       if (handle !== id) continue
@@ -494,7 +582,7 @@ export class OpenFiles implements Part {
     }
   }
 
-  /** Returns a lock of another owner that prevents this one. */
+  /** Returns another owner's lock that conflicts with the requested one, if any. */
   async conflict(
     { named }: Handle,
     kind: LockKind,
@@ -503,7 +591,10 @@ export class OpenFiles implements Part {
     return await this.#locks.conflict(await this.#lockedFile(named, kind), wanted)
   }
 
-  /** Drops the changes of all locked files, because others may have the locks now. */
+  /**
+   * Discards the changes to all locked files after the lock session was lost, because other nodes
+   * may now hold the locks.
+   */
   #fence(): void {
     for (const named of this.#files.all()) {
       if (named.claim) named.claim.isLost = true
@@ -520,10 +611,10 @@ export class OpenFiles implements Part {
   }
 
   /**
-   * Moves an entry to exactly this new path, like rename(2). Open files follow it.
+   * Moves an entry to exactly the given path, like rename(2). Open handles follow the file.
    *
-   * @returns the version 0 for a new file that isn't committed yet
-   * @throws ALREADY_EXISTS with `noReplace` if `to` exists; the errors of `Namespace.move`
+   * @returns the entry's new version, or 0 for a new file that has not been committed yet
+   * @throws ALREADY_EXISTS if `to` exists and `noReplace` is set; any error of `Namespace.move`
    */
   async rename(
     from: string,
@@ -534,7 +625,8 @@ export class OpenFiles implements Part {
     const view = await this.#components.metadata.read({ stale: true })
     const moved = this.#files.at(spotOf(view, from))
     const replaced = this.#files.at(spotOf(view, to))
-    // A commit meanwhile would create the old name again, or replace what was moved. The order prevents deadlocks.
+    // Hold both files' commit queues, because a concurrent commit would recreate the old name or
+    // overwrite the moved file. They are taken in a fixed order to prevent deadlocks.
     const files = [...new Set([moved, replaced])].filter((each) => each !== undefined)
     const queues = files.sort((a, b) => b.id - a.id).map(({ commits }) => commits)
     const work = () => this.#rename([from, to], moved, options, call)
@@ -569,7 +661,10 @@ export class OpenFiles implements Part {
     return { version }
   }
 
-  /** Whether the entry is no file, or is open here or locked. A new file that took over its id would share its locks. */
+  /**
+   * Checks whether the entry at a path is locked, open on this node, or not a file. A new file must
+   * not take over such an entry's ID, because it would share its locks.
+   */
   #isInUse(view: View, path: string): boolean {
     const place = spotOf(view, path)
     const { id, kind } = entryIn(view, place.directoryId, place.name) ?? {}
@@ -580,7 +675,10 @@ export class OpenFiles implements Part {
     )
   }
 
-  /** Gives a file that isn't committed yet another name. The cluster never sees the first one. */
+  /**
+   * Renames a file that has not been committed yet. This is a local operation, so the cluster never
+   * sees the original name.
+   */
   #renameNew(moved: NamedFile, view: View, to: string, noReplace: boolean): void {
     const path = plainPath(to)
     const place = spotOf(view, path)
@@ -592,9 +690,10 @@ export class OpenFiles implements Part {
   }
 
   /**
-   * Removes a file, symlink or empty folder. Open files can still be used until they are closed.
+   * Removes a file, symbolic link or empty folder. Open handles remain usable until they are
+   * closed.
    *
-   * @throws like `Namespace.remove`
+   * @throws the same errors as `Namespace.remove`
    */
   async unlink(
     path: string,
@@ -603,22 +702,23 @@ export class OpenFiles implements Part {
     const view = await this.#components.metadata.read({ stale: true })
     const named = this.#files.at(spotOf(view, path))
     const remove = async () => {
-      // Nobody else has seen a file that isn't committed yet.
+      // A file that has not been committed yet has no entry to remove.
       const isNew = named?.file.committed.version === 0 && named.place !== undefined
       if (version !== undefined) await this.#components.namespace.remove(path, { version }, call)
       else if (!isNew) await this.#components.namespace.remove(path, {}, call)
       if (named !== undefined) this.#files.forget(named)
     }
-    // A commit meanwhile would bring the file back.
+    // Run in the file's commit queue, because a concurrent commit would bring the file back.
     await (named === undefined ? remove() : named.commits.run(remove))
   }
 
   /**
-   * Sets a `user.*` extended attribute of an entry, or removes it if there is no value. A new file has no entry before
-   * it is closed or synced, and gets the attribute then.
+   * Sets a `user.*` extended attribute on an entry, or removes it if no value is given. A new file
+   * has no entry until it is closed or synced, so the attribute is applied then.
    *
-   * @throws INVALID_ARGUMENT for another name; PERMISSION_DENIED for the attributes of S3's locks and versions;
-   * ALREADY_EXISTS or FAILED_PRECONDITION if `exists` is wrong; RESOURCE_EXHAUSTED if the attributes get too large
+   * @throws INVALID_ARGUMENT if the name is not a `user.*` name; PERMISSION_DENIED for the
+   *   attributes that store S3 locks and versioning; ALREADY_EXISTS or FAILED_PRECONDITION if the
+   *   `exists` precondition fails; RESOURCE_EXHAUSTED if the attributes would become too large
    */
   async setUserAttribute(
     path: string,
@@ -645,10 +745,10 @@ export class OpenFiles implements Part {
   }
 
   /**
-   * Renews the lease of a client's handles.
+   * Renews the lease on a client's handles.
    *
-   * @returns the length of the lease, and the number of the client's handles
-   * @throws RESOURCE_EXHAUSTED if the client is new, and there are too many
+   * @returns the lease duration in milliseconds, and the number of handles that the client has open
+   * @throws RESOURCE_EXHAUSTED if the client is new and there are too many clients
    */
   keepOpen(client: string, owner: HandleOwner): { leaseMs: number; handles: number } {
     return { leaseMs: LEASE_MS, handles: this.#handles.clientOf(client, owner).handles.size }
@@ -672,7 +772,7 @@ export class OpenFiles implements Part {
     const quotaFolder = quotasAbove(view, place.directoryId)[0]?.directoryId
     if (known !== undefined) {
       known.quotaFolder = quotaFolder
-      // At once, so that the file isn't closed meanwhile.
+      // Count the handle synchronously, so that the file cannot be closed in the meantime.
       known.file.handles++
       return { named: known, created: false }
     }
@@ -703,7 +803,9 @@ export class OpenFiles implements Part {
     return { named, created: entry === undefined }
   }
 
-  /** The open file at a place, whatever other nodes have just moved. */
+  /**
+   * Returns the open file at a location, taking into account moves that other nodes have just made.
+   */
   #openAt(place: EntryPlace, entry: EntryInfo | undefined, view: View): NamedFile | undefined {
     const known = this.#files.at(place)
     if (known !== undefined) this.#upToDate(known, view)
@@ -714,7 +816,7 @@ export class OpenFiles implements Part {
     return this.#files.at(place)
   }
 
-  /** Takes over what other nodes have changed. */
+  /** Updates an open file with the changes that other nodes have committed. */
   #upToDate(named: NamedFile, view: View): void {
     const entry = this.#files.locate(named, view)
     const { file } = named
@@ -733,7 +835,10 @@ export class OpenFiles implements Part {
     return RETRY_MS
   }
 
-  /** Closes the handles with locks whose holders may no longer write. A reader could keep them open for ever. */
+  /**
+   * Closes the handles that hold locks for callers who have lost write access. Otherwise a caller
+   * with only read access could hold those locks forever.
+   */
   async #closeRevoked(): Promise<void> {
     const locked = [...this.#files.all()].filter(({ locks, claim }) => locks.size > 0 || claim)
     if (locked.length === 0) return
@@ -747,7 +852,10 @@ export class OpenFiles implements Part {
     await this.#abandon({ handles: new Set(handles) })
   }
 
-  /** A client that is gone may have written only a part of what it wanted. Others must not see that. */
+  /**
+   * Closes a client's handles and discards its unfinished writes. A client that has disappeared may
+   * have written only part of its data, which others must not see.
+   */
   async #abandon({ handles }: Pick<Client, 'handles'>): Promise<void> {
     const close = (handle: Handle) => this.close(handle, { discard: handle.isWriting })
     await Promise.allSettled([...handles].map(close))

@@ -1,8 +1,10 @@
 /**
- * Locks that programs take on a path by a request, and keep for a time: those of WebDAV. They are locks of the cluster like
- * those of open files, so they hold on all nodes. Each also takes a `flock` of the file that has the path then.
- * The node that has made a lock keeps it.
- * If this node crashes, or the holder may no longer write there, the lock ends soon after.
+ * WebDAV locks, which a client acquires on a path with one request and then holds for a limited
+ * time. Like the locks on open files, they are stored in the replicated state, so they apply on all
+ * nodes. Each one also takes a `flock` on the file that is at the path at that moment.
+ *
+ * A lock is maintained by the node that created it. It is released shortly after that node crashes
+ * or the lock's holder loses write access to the path.
  */
 import { randomUUID } from 'node:crypto'
 import { type AbortOptions, DpsError, SerialQueue } from '../../base/index.js'
@@ -27,30 +29,35 @@ import {
 } from '../../metadata/index.js'
 import { NodeLocks, type NodeLocksComponents, type WantedLock } from './node-locks.js'
 
-/** The most locks that one node keeps, and that one user has there. */
+/** Maximum number of locks that one node maintains in total, and for each user. */
 const LOCKS_MAX = 4096
 const LOCKS_OF_USER_MAX = 1024
-/** Time between two checks of the holders' rights, while there are locks. */
+/** Interval at which the lock holders' permissions are checked while any locks exist. */
 const CHECK_MS = 1_000
 const OWNER = /^path ([\w-]+) (all|one)$/
 const WHOLE = { start: 0, end: END_OF_FILE }
 
-/** A write lock of WebDAV (RFC 4918, section 6). */
+/** A WebDAV write lock (RFC 4918, section 6). */
 export interface PathLock {
-  /** A UUID. */
+  /** The lock's ID, which is a UUID. */
   readonly id: string
   readonly path: string
   readonly isExclusive: boolean
-  /** Whether it also covers everything below the path. */
+  /** Whether the lock also covers everything under the path. */
   readonly isDeep: boolean
-  /** The owner, as the program that locks has described it. Empty for a lock that another node keeps. */
+  /**
+   * The client's own description of the lock owner. Empty for a lock that another node maintains.
+   */
   readonly note: string
-  /** The time for which it was taken or last refreshed, not what is left. 0 for a lock that another node keeps. */
+  /**
+   * The timeout with which the lock was acquired or last refreshed, not the remaining time. 0 for a
+   * lock that another node maintains.
+   */
   readonly ttlMs: number
 }
 
 export interface WantedPathLock extends Omit<PathLock, 'id'> {
-  /** For the limit of each user. */
+  /** The user whose lock limit this lock counts against. */
   user: string
 }
 
@@ -58,7 +65,7 @@ interface OwnLock {
   readonly lock: PathLock
   readonly user: string
   readonly caller: Caller | undefined
-  /** The path, and its file. */
+  /** The lock targets: the path itself, followed by the file at that path if there is one. */
   readonly files: readonly [LockedFile, ...LockedFile[]]
   readonly timer: NodeJS.Timeout
 }
@@ -67,12 +74,16 @@ export interface PathLocksComponents extends NodeLocksComponents {
   metadata: Pick<MetadataClient, 'execute' | 'read' | 'onApplied'>
 }
 
+/** Acquires, refreshes, releases and lists WebDAV locks on paths, across the cluster. */
 export class PathLocks {
   readonly serviceId = 'path-locks'
   readonly #components: PathLocksComponents
   readonly #locks: NodeLocks
   readonly #own = new Map<string, OwnLock>()
-  /** Two overlapping locks have different records, so they are compared one after the other. */
+  /**
+   * Serializes lock requests. Overlapping locks are separate records, so conflicts between them
+   * must be checked one request at a time.
+   */
   readonly #locking = new SerialQueue()
   #checks: NodeJS.Timeout | undefined
 
@@ -81,17 +92,20 @@ export class PathLocks {
     this.#locks = new NodeLocks(components, () => this.#forgetAll())
   }
 
+  /** Does nothing, because the lock session is opened when the first lock is acquired. */
   async start(): Promise<void> {}
 
+  /** Releases all locks that this node maintains. */
   async stop(): Promise<void> {
     this.#forgetAll()
     await this.#locks.stop()
   }
 
   /**
-   * Takes a lock without waiting. Returns undefined if another lock prevents it.
+   * Tries to acquire a lock without waiting. Returns undefined if a conflicting lock exists.
    *
-   * @throws NOT_FOUND if the folder above the path doesn't exist, RESOURCE_EXHAUSTED with too many locks
+   * @throws NOT_FOUND if the path's parent folder does not exist, RESOURCE_EXHAUSTED if there are
+   *   too many locks
    */
   lock(
     wanted: WantedPathLock,
@@ -138,7 +152,10 @@ export class PathLocks {
     await Promise.all(files.map((file) => this.#locks.unlock(file, { owner, ...WHOLE })))
   }
 
-  /** Lets a lock last for this time from now on. Returns undefined if this node doesn't keep it. */
+  /**
+   * Resets a lock's timeout to `ttlMs` from now. Returns undefined if this node does not maintain
+   * the lock.
+   */
   refresh(id: string, ttlMs: number): PathLock | undefined {
     const own = this.#own.get(id)
     if (own === undefined) return undefined
@@ -148,7 +165,10 @@ export class PathLocks {
     return lock
   }
 
-  /** Ends a lock, also one that another node keeps. Returns whether the path has it. */
+  /**
+   * Releases a lock, even if another node maintains it. Returns false if no lock with this ID
+   * covers the path.
+   */
   async unlock(path: string, id: string, options: AbortOptions = {}): Promise<boolean> {
     const own = this.#own.get(id)
     const { metadata } = this.#components
@@ -170,11 +190,12 @@ export class PathLocks {
   }
 
   /**
-   * The locks that cover a path.
+   * Returns the locks that cover a path.
    *
-   * @param isMember also those of its parent folder, which protect that folder's list of names
-   * @param isWithBelow also those of everything below the path
-   * @param stale reads this node's own replica, which may be behind
+   * @param isMember also includes the locks on the parent folder, which protect that folder's list
+   *   of entries
+   * @param isWithBelow also includes the locks on everything under the path
+   * @param stale reads from the local replica, which may be out of date
    */
   async on(
     path: string,
@@ -229,7 +250,7 @@ export class PathLocks {
     if (own === undefined) return
     this.#forget(id)
     const owner = `path ${id} ${own.lock.isDeep ? 'all' : 'one'}`
-    // If nobody answers, the session of this node ends too.
+    // If the cluster is unreachable, this node's lock session expires anyway.
     this.#unlockAll(own.files, owner).catch(() => {})
   }
 
@@ -246,7 +267,7 @@ export class PathLocks {
   }
 }
 
-/** The place of a lock. Undefined if there is no folder above it. */
+/** Returns the lock target for a path, or undefined if its parent folder does not exist. */
 function lockedFileAt(view: View, names: readonly string[]): LockedFile | undefined {
   if (names.length === 0) return { kind: 'path', id: ROOT_DIRECTORY, name: '' }
   try {
@@ -259,13 +280,16 @@ function lockedFileAt(view: View, names: readonly string[]): LockedFile | undefi
   }
 }
 
-/** What `flock` locks at a locked path. Nothing unless there is a file. */
+/**
+ * Returns the `flock` target for the file at a locked path, or an empty array if there is no file
+ * there.
+ */
 function flockAt(view: View, { id, name }: LockedFile): LockedFile[] {
   const entry = entryIn(view, id, name)
   return entry?.kind === 'file' ? [{ kind: 'flock', id: entry.id, name: '' }] : []
 }
 
-/** Where a lock is now. Undefined if its folder was removed. */
+/** Returns the current path of a lock, or undefined if its folder was removed. */
 function pathOf(view: View, { id: directoryId, name }: LockedFile): string | undefined {
   return name === '' ? '/' : pathAt(view, { directoryId, names: [name] })
 }
@@ -291,7 +315,8 @@ function lockOf(
   nowMs: number,
 ): PathLock | undefined {
   const [, id, range] = OWNER.exec(owner) ?? []
-  // The session of a crashed node stays until somebody needs one of its locks.
+  // Ignore expired sessions, because a crashed node's session remains until someone needs one of
+  // its locks.
   const isOver = (lockSessionOf(view, session)?.expiresAtMs ?? 0) <= nowMs
   if (id === undefined || isOver) return undefined
   return { id, path: '', isExclusive, isDeep: range === 'all', note: '', ttlMs: 0 }

@@ -1,6 +1,7 @@
 /**
- * Decides which stored parts of an open file this node must fetch before it composes a new content of them. The bytes of
- * a large content stay on its holders, or in its vault: it is a base.
+ * Decides which stored parts of an open file this node must fetch before it can compose a new
+ * version from them. A large file is not fetched: its data stays on its holders or in its vault,
+ * and it serves as a base.
  */
 import type { CID } from 'multiformats/cid'
 import { contentOf, overflowVaultOf, type StateReader, type View } from '../../metadata/index.js'
@@ -17,10 +18,13 @@ export interface RemoteBaseComponents {
 }
 
 /**
- * Fetches the contents of the pieces, except for those whose missing chunks a base has.
+ * Fetches the stored objects that the pieces refer to, except for those whose missing chunks are
+ * available from a base.
  *
- * @param stored the contents of which all chunks are on this disk. Those that are fetched are added
- * @returns the base of each content that has one, by the content's CID. Empty if all chunks are here now
+ * @param stored CIDs of the objects whose chunks are all on the local disk. Fetched objects are
+ *   added to this set
+ * @returns the base of each object that has one, by the object's CID. Empty if all chunks are now
+ *   local
  */
 export async function fetchAllButBases(
   components: RemoteBaseComponents,
@@ -35,7 +39,8 @@ export async function fetchAllButBases(
     const [placement] = await references.placements([cid])
     const [isIncomplete] = await references.incomplete.includes([cid])
     const view = await metadata.read({ stale: true })
-    // A staged content is released soon, and one that overflows may leave this disk at any time.
+    // Don't rely on a local copy of a staged object, which is released soon, or if an overflow
+    // vault may evict it from this disk at any time.
     const staysHere =
       placement !== undefined && !content.base?.equals(cid) && overflowVaultOf(view) === undefined
     const base = staysHere ? undefined : baseOf(view, content)
@@ -58,7 +63,10 @@ function fetchWhole(
   return files.complete(cid, { lease, signal, from: fetchOptionsOf(base) })
 }
 
-/** Undefined if the content must be fetched. A small one gets whole copies again, one of them on this node. */
+/**
+ * Returns the base for a stored object, or undefined if the object must be fetched. A small file is
+ * always fetched, because it is stored as whole copies again, one of them on this node.
+ */
 function baseOf(view: View, { cid, base }: StoredContent): CID | undefined {
   const known = contentOf(view, cid.bytes) === undefined ? base : cid
   if (known === undefined) return undefined

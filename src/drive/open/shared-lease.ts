@@ -1,6 +1,10 @@
-/** A lease that several open files use, because they share chunks. */
+/** A reference-counted lease for open files that share chunks. */
 import type { Lease } from '../../store/index.js'
 
+/**
+ * Wraps a lease with a reference count that starts at 1, and releases the lease when the count
+ * reaches 0.
+ */
 export class SharedLease {
   readonly #lease: Pick<Lease, 'release'>
   #users = 1
@@ -9,12 +13,13 @@ export class SharedLease {
     this.#lease = lease
   }
 
-  /** Adds a user, which must also call {@link release}. */
+  /** Adds a reference. Each call must be matched by a call to {@link release}. */
   share(): this {
     this.#users++
     return this
   }
 
+  /** Drops one reference, and releases the underlying lease if it was the last one. */
   async release(): Promise<void> {
     this.#users--
     if (this.#users === 0) await this.#lease.release()

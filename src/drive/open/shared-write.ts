@@ -1,4 +1,4 @@
-/** One write that several open files share. */
+/** A write transaction that the commits of several open files share. */
 
 import type { Caller } from '../../metadata/index.js'
 import type { WantedCopies, Write, Writes } from '../../write/index.js'
@@ -7,13 +7,17 @@ import type { NodeLocks } from './node-locks.js'
 export interface SharedWriteInit {
   wanted: WantedCopies
   caller: Caller | undefined
-  /** If they are lost, the shared write can't commit anything more. */
+  /** The locks that fence the write. If they are lost, the write cannot commit anything more. */
   locks?: NodeLocks | undefined
   signal: AbortSignal
   /** Called when the write is closed. */
   onEnd(): void
 }
 
+/**
+ * Tracks the users of a shared write, and finishes the write once it has been retired and is no
+ * longer in use.
+ */
 export class SharedWrite {
   readonly #write: Write
   readonly #init: SharedWriteInit
@@ -21,6 +25,7 @@ export class SharedWrite {
   #isRetired = false
   #ending: Promise<void> | undefined
 
+  /** Starts a write and, if `init.locks` is set, binds it to this node's lock session. */
   static async open(writes: Pick<Writes, 'begin'>, init: SharedWriteInit): Promise<SharedWrite> {
     const { wanted, caller, locks, signal } = init
     const write = await writes.begin({ wanted, caller, signal })
@@ -38,11 +43,15 @@ export class SharedWrite {
     this.#init = init
   }
 
-  /** Work that fails because the write is over can be repeated with a new shared write. */
+  /**
+   * Whether the write has failed. Work that failed for this reason can be retried with a new shared
+   * write.
+   */
   get hasFailed(): boolean {
     return this.#write.hasFailed
   }
 
+  /** Runs `work` with the write, and keeps the write open until `work` settles. */
   async use<T>(work: (write: Write) => Promise<T>): Promise<T> {
     this.#uses++
     try {
@@ -53,7 +62,10 @@ export class SharedWrite {
     }
   }
 
-  /** Ends the shared write after the work that uses it now. Waits for that only if there is none. Never rejects. */
+  /**
+   * Finishes the write as soon as its current users are done. Waits for that only if there are no
+   * current users. Never rejects.
+   */
   async retire(): Promise<void> {
     this.#isRetired = true
     this.#endIfUnused()

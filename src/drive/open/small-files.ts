@@ -1,4 +1,7 @@
-/** Stores small files together: one write and one lease for all that arrive while the ones before are stored. */
+/**
+ * Stores small files in batches. All files that arrive while the previous batch is being stored
+ * share one store write and one lease.
+ */
 import type { CID } from 'multiformats/cid'
 import { Batcher, firstUpTo } from '../../base/index.js'
 import type { Digest, HashPool } from '../../content/index.js'
@@ -7,9 +10,12 @@ import type { ChunkStore, NewChunk, References } from '../../store/index.js'
 import { PUT_PURPOSE } from '../../write/index.js'
 import { SharedLease } from './shared-lease.js'
 
-/** Of one write. */
+/** Maximum total size, in bytes, of the files in one batched write. */
 const BYTES_MAX = 4 * 1024 * 1024
-/** A lease that nothing uses ends after this time. An open file uses its own with each write to the store. */
+/**
+ * Time after which an unused lease expires. An open file uses its lease every time it writes to the
+ * store.
+ */
 export const LEASE_TTL_MS = 7 * 24 * 3600 * 1000
 
 export interface SmallFilesComponents {
@@ -21,12 +27,13 @@ export interface SmallFilesComponents {
 export interface StoredSmallFile {
   cid: CID
   sha256: Digest
-  /** The chunk and its manifest. */
+  /** The file's only chunk and its manifest. */
   blocks: readonly NewChunk[]
-  /** Keeps them until it is released. */
+  /** Protects the blocks from garbage collection until it is released. */
   lease: SharedLease
 }
 
+/** Writes single-chunk files to the local store, batching concurrent calls. */
 export class SmallFiles {
   readonly #components: SmallFilesComponents
   readonly #batcher = new Batcher<{ bytes: Uint8Array; sizeBytes: number }, StoredSmallFile>({
@@ -38,7 +45,7 @@ export class SmallFiles {
     this.#components = components
   }
 
-  /** Stores a file that fits into one chunk. It gets the file_id that a put of the same bytes would have. */
+  /** Stores a file that fits into one chunk. It gets the same CID as a put of the same data. */
   store(bytes: Uint8Array): Promise<StoredSmallFile> {
     return this.#batcher.add({ bytes, sizeBytes: bytes.length })
   }

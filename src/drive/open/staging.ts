@@ -1,9 +1,10 @@
 /**
- * Bounds the disk space that open files take on this node for changes that are not committed.
+ * Limits the local disk space that open files use for uncommitted changes.
  *
- * Beyond the limit, the current state of a file becomes a hidden file of the cluster, in a part folder. Its
- * segments are spread and cooled like any others. The open file goes on as a change of that content, and its commit
- * shares the segments. See docs/decisions/0146-open-files-are-staged-in-the-cluster.md.
+ * When the limit is exceeded, the current state of a file is stored in the cluster as a hidden file
+ * in a part folder. Its segments are distributed, and moved to cold storage, like any others. The
+ * open file then continues as a modification of that hidden file, and its commit shares the
+ * segments. See docs/decisions/0146-open-files-are-staged-in-the-cluster.md.
  */
 
 import { randomUUID } from 'node:crypto'
@@ -32,9 +33,12 @@ import {
 import { SharedLease } from './shared-lease.js'
 import { LEASE_TTL_MS } from './small-files.js'
 
-/** The part of the free space that open files may take. */
+/** Fraction of the free disk space that open files may use. */
 const SHARE = 1 / 8
-/** A disk that is nearly full still stages this much, unless it is tiny. Otherwise files would get many small segments. */
+/**
+ * Minimum staging limit in bytes. It applies even on a nearly full disk, unless the disk is tiny,
+ * because files would otherwise be split into many small segments.
+ */
 const LIMIT_BYTES_MIN = 32 * 1024 * 1024
 
 export interface StagingComponents extends PartFolderComponents {
@@ -43,26 +47,35 @@ export interface StagingComponents extends PartFolderComponents {
   peerId: string
 }
 
-/** A state of an open file. Its blocks are on this disk, or in the sources. */
+/**
+ * A state of an open file to move into the cluster. Each of its blocks is either on the local disk
+ * or in one of `sources`.
+ */
 export interface StagedState {
   cid: CID
   sizeBytes: number
   sources: readonly CID[]
-  /** Where the file will be committed. Undefined for a removed file. */
+  /**
+   * The location at which the file will be committed, or undefined if the file has been removed.
+   */
   place: Place | undefined
 }
 
+/**
+ * Tracks the disk space used by the uncommitted changes of open files, and moves those changes into
+ * the cluster on request.
+ */
 export class Staging {
-  /** The bytes that all open files have on this disk. */
+  /** Number of bytes that all open files currently have staged on the local disk. */
   usedBytes = 0
-  /** As of the last call of {@link measure}. */
+  /** The staging limit in bytes, as computed by the last call to {@link measure}. */
   limitBytes = LIMIT_BYTES_MIN
   readonly #components: StagingComponents
   readonly #signal: AbortSignal
-  /** The names of this node's part folders begin with this. */
+  /** Prefix of the names of this node's staging folders. */
   readonly #prefix: string
   readonly #used = new Set<string>()
-  /** True if hidden files may exist that no open file uses, as after a crash. */
+  /** True if there may be hidden files that no open file uses, for example after a crash. */
   #hasStrays = true
 
   constructor(components: StagingComponents, { signal }: { signal: AbortSignal }) {
@@ -71,7 +84,11 @@ export class Staging {
     this.#prefix = `open-${components.peerId}-`
   }
 
-  /** Updates the limit. @throws the errors of the store */
+  /**
+   * Recomputes the staging limit from the free space on the disk.
+   *
+   * @throws any error from the store
+   */
   async measure(): Promise<void> {
     const { usedBytes, leftBytes } = await this.#components.store.stats()
     const wanted = Math.max(LIMIT_BYTES_MIN, SHARE * (leftBytes + this.usedBytes))
@@ -79,9 +96,10 @@ export class Staging {
   }
 
   /**
-   * Resolves when the cluster has the content. It keeps it until the result is released, and at most for a week.
+   * Stores a state in the cluster as a hidden file. The cluster keeps it until the returned lease
+   * is released, but for no longer than a week.
    *
-   * @throws the errors of a write
+   * @throws any error from the write
    */
   async move(state: StagedState): Promise<SharedLease> {
     const name = this.#prefix + randomUUID()
@@ -89,7 +107,7 @@ export class Staging {
     try {
       const call = { signal: this.#signal }
       const view = await this.#components.metadata.read({ ...call, stale: true })
-      // Not for the quota of the file, which counts the changes of its open files already.
+      // Don't charge the file's quota, which already counts the changes to its open files.
       const file = placeOf(folderOf(name))
       const folder = { id: name, view, file, about: {}, ttlMs: LEASE_TTL_MS }
       await createPartFolder(this.#components, folder, call)
@@ -101,7 +119,7 @@ export class Staging {
     }
     const release = async () => {
       this.#used.delete(name)
-      // Not awaited, because it takes long without a quorum.
+      // Not awaited, because the removal takes a long time without a quorum.
       this.#remove(name).catch(() => {
         this.#hasStrays = true
       })
@@ -114,7 +132,8 @@ export class Staging {
     const signal = this.#signal
     const view = await metadata.read({ stale: true, signal })
     const policy = policyAt(view, place)
-    // The caller's rights were checked for each write, and are checked again by the commit.
+    // No caller is needed, because permissions were checked for each write and the final commit
+    // checks them again.
     const init = { wanted: copiesOfPut(view, policy), caller: undefined, signal }
     const write = await writes.begin(init)
     try {
@@ -126,14 +145,19 @@ export class Staging {
         attributes: { ...unsetAttributes('file', nowNs()), mode: 0o600 },
       }
       const { version } = await write.commit(item, written)
-      // The open file finds the content in this node's replica.
+      // Wait for the local replica to catch up, because the open file looks up the staged file
+      // there.
       await metadata.read({ index: version, signal })
     } finally {
       write.close()
     }
   }
 
-  /** Removes the hidden files of this node that no open file uses. @throws UNAVAILABLE without a quorum */
+  /**
+   * Deletes this node's hidden staging files that no open file uses.
+   *
+   * @throws UNAVAILABLE without a quorum
+   */
   async removeStrays(options: AbortOptions): Promise<void> {
     if (!this.#hasStrays) return
     const { metadata } = this.#components

@@ -1,4 +1,7 @@
-/** Commits the changes of open files: soon after a file is closed, or when a client waits for it. */
+/**
+ * Commits the changes to open files, either shortly after a file is closed or immediately when a
+ * client is waiting.
+ */
 import { DpsError, delay, toDpsError } from '../../base/index.js'
 import {
   callerKey,
@@ -19,11 +22,17 @@ import type { NodeLocks } from './node-locks.js'
 import type { FinishedState, FlushedFile, OpenFile } from './open-file.js'
 import { SharedWrite } from './shared-write.js'
 
-/** A shared write ends after this time, because the changes of one shared write are undone together. */
+/**
+ * Time after which a shared write is retired. It is short because all changes in one shared write
+ * are undone together.
+ */
 const SHARED_MS = 2_000
-/** A closed file is often renamed or removed at once, so it is committed only after this time. */
+/**
+ * Minimum delay before a closed file is committed, because files are often renamed or removed right
+ * after they are closed.
+ */
 const REST_MS = 20
-/** A file that other nodes change all the time is committed all the same, unless it is this often. */
+/** Maximum number of attempts to commit a file that other nodes keep changing. */
 const ATTEMPTS = 10
 
 export interface WriteBackComponents {
@@ -33,25 +42,31 @@ export interface WriteBackComponents {
 }
 
 export interface WriteBackOptions {
-  /** Commits at once, because a caller waits for it. */
+  /** Commits without delay, because a caller is waiting. */
   isUrgent?: boolean
-  /** Fails with ALREADY_EXISTS if another node has created the file meanwhile. */
+  /** Fails with ALREADY_EXISTS if another node has created the file in the meantime. */
   isNew?: boolean
 }
 
 interface Sharing {
   opening: Promise<SharedWrite>
-  /** Set once it is open. */
+  /** The shared write, once it has been opened. */
   shared?: SharedWrite
 }
 
+/**
+ * Commits the finished states of open files to the namespace. Files that are committed at about the
+ * same time share a write.
+ */
 export class WriteBack {
   readonly #components: WriteBackComponents
   readonly #locks: NodeLocks
   readonly #files: Pick<NamedFiles, 'locate' | 'forget'>
-  /** By policy, caller, and whether the files are locked. */
+  /** The current shared writes, keyed by policy, caller and whether the files are locked. */
   readonly #shared = new Map<string, Sharing>()
-  /** For each shared write that is not closed: what keeps further files from joining it, and retires it. */
+  /**
+   * For each open shared write, a function that stops more files from joining it and retires it.
+   */
   readonly #retirements = new Map<Sharing, () => Promise<void>>()
   readonly #stopping = new AbortController()
 
@@ -65,6 +80,7 @@ export class WriteBack {
     this.#files = files
   }
 
+  /** Retires all shared writes and aborts the running ones with UNAVAILABLE. */
   async stop(): Promise<void> {
     for (const retire of this.#retirements.values()) void retire()
     this.#shared.clear()
@@ -73,24 +89,36 @@ export class WriteBack {
     )
   }
 
-  /** Ends the shared writes, so that their leases keep no garbage from a collection. Doesn't wait for running commits. */
+  /**
+   * Retires all shared writes, so that their leases don't keep garbage from being collected. Does
+   * not wait for running commits.
+   */
   async endSharedWrites(): Promise<void> {
     if (this.#retirements.size === 0) return
-    // A file that has just got a shared write begins to use it in the same turn.
+    // Yield first, because a file that has just obtained a shared write starts using it in the same
+    // event loop turn.
     await delay(0)
     await Promise.all([...this.#retirements.values()].map((retire) => retire()))
   }
 
-  /** Resolves when everything that was changed before this call is committed. Later changes are not. */
+  /**
+   * Commits all changes made to a file before this call, and waits for the commit. Later changes
+   * are not included.
+   */
   async commit(named: NamedFile, options: WriteBackOptions = {}): Promise<void> {
-    // After a loss, the content may be a mixture. What was finished before is whole.
+    // After lost locks or writes, the current content may be inconsistent. A state that was
+    // finished earlier is still intact.
     if (named.lost === undefined) named.file.finish()
-    // Files that are closed soon after each other go on together, into one command.
+    // Align the delay, so that files closed in quick succession are committed together in one
+    // command.
     if (!options.isUrgent) await delay(2 * REST_MS - (Date.now() % REST_MS))
     await named.commits.run(() => this.commitNow(named, options))
   }
 
-  /** Commits what was finished. For callers that run in the file's queue already. */
+  /**
+   * Commits a file's finished state immediately. The caller must already be running in the file's
+   * commit queue.
+   */
   async commitNow(named: NamedFile, options: WriteBackOptions = {}): Promise<void> {
     const { finished } = named.file
     if (named.place === undefined) return
@@ -126,7 +154,8 @@ export class WriteBack {
   async #put(named: NamedFile, options: WriteBackOptions): Promise<void> {
     const { metadata } = this.#components
     for (let attempt = 1; named.place !== undefined; attempt++) {
-      // Another node may have committed a newer version. The first attempt finds out.
+      // The first attempt uses a stale read. If another node has committed a newer version, it
+      // fails and is retried.
       let view = await metadata.read({ stale: attempt === 1 })
       let entry = this.#files.locate(named, view)
       if (isGone(named, entry)) {
@@ -164,7 +193,7 @@ export class WriteBack {
     const finished = file.finished!
     const flushed = await file.flush(finished.content)
     const { cid, sizeBytes, sha256 } = flushed
-    // A new file replaces the entry, and takes nothing over from it.
+    // A new file replaces any existing entry and inherits nothing from it.
     const before = file.committed.version > 0 ? entry : undefined
     const policy = before === undefined ? DEFAULT_POLICY : SAME_POLICY
     const written = await this.#send(write, file, flushed)
@@ -192,7 +221,8 @@ export class WriteBack {
   async #send(write: Write, file: OpenFile, flushed: FlushedFile): Promise<WrittenFile> {
     const { cid, sizeBytes, base, blocks, sha256 } = flushed
     if (blocks !== undefined) return (await write.addSmall([{ cid, blocks }]))[0]!
-    // The hash of a file that was changed at its holders would have to fetch all of it.
+    // Don't hash a file whose base is only on other nodes, because that would require fetching all
+    // of it.
     if (!sha256 && (base === undefined || file.isOwnBase)) await this.#components.hasher.add(cid)
     return write.addStored(cid, sizeBytes, { sources: file.sourcesWith(base ? [base] : []) })
   }
@@ -236,8 +266,9 @@ export class WriteBack {
 }
 
 /**
- * Whether another node has removed the file. If it has replaced it by another one, the later commit wins, unless that would
- * pass by the locks of the other file.
+ * Checks whether another node has removed the file. If the file was replaced instead, the later
+ * commit wins, unless this file holds locks, in which case committing would bypass the locks of the
+ * replacement.
  */
 function isGone(
   { file, isConditional, locks, claim }: NamedFile,

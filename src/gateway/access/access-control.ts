@@ -1,11 +1,11 @@
 /**
- * Finds out who makes a call, and refuses requests that a foreign web page sends.
+ * Authenticates callers and rejects cross-origin requests from other web pages.
  *
- * A web page can make a browser send requests to loopback. It doesn't know the token. To stop it
- * from even probing the API, requests with a foreign `Origin` are refused, and so are those whose
- * `Host` is not this machine. A page sends such a `Host` when its DNS name was changed to 127.0.0.1
- * after the page was loaded (DNS rebinding). A page that this node served itself has the sender's origin as
- * its `Origin`, and may use the API.
+ * Any web page can make a browser send requests to loopback, although it doesn't know the token. To
+ * keep such a page from even probing the API, the node rejects requests with a foreign `Origin`,
+ * and requests whose `Host` is not this machine. A page sends such a `Host` if its DNS name is
+ * changed to 127.0.0.1 after the page has loaded (DNS rebinding). Pages served by this node may use
+ * the API, because their `Origin` equals the origin to which the request was sent.
  */
 import { createHash, timingSafeEqual } from 'node:crypto'
 import { isIP } from 'node:net'
@@ -32,15 +32,20 @@ const WILDCARDS = ['0.0.0.0', '::', '[::]']
 const PREFLIGHT_SECONDS = '600'
 
 export interface AccessControlInit {
-  /** The bearer token that every call needs. */
+  /** Bearer token that authenticates the owner of the node. */
   token: string
-  /** The address that the API listens on. It also counts as a name of this machine. */
+  /** Address that the API listens on. It is also accepted in the `Host` header. */
   host: string
-  /** Whether it listens on all addresses now, although `host` is a single one. @default never */
+  /**
+   * Returns whether the API is currently listening on all addresses, even though `host` is a single
+   * address.
+   *
+   * @default never
+   */
   isOnLan?: () => boolean
-  /** Further names of this machine, without port. */
+  /** Additional names to accept in the `Host` header, without a port. */
   allowedHosts?: readonly string[] | undefined
-  /** Origin of the node for its users. Its name is also one of this machine. */
+  /** Origin at which users reach the node. Its host name is also accepted in the `Host` header. */
   publicUrl?: string | undefined
   /**
    * Origins of other web pages that may call the API, for example `http://localhost:5173`.
@@ -50,6 +55,10 @@ export interface AccessControlInit {
   principals: Pick<Principals, 'ofSession' | 'ofToken'>
 }
 
+/**
+ * Validates the `Host` and `Origin` headers of requests, authenticates their senders, and adds CORS
+ * headers.
+ */
 export class AccessControl {
   readonly #tokenHash: Buffer
   readonly #hosts: Set<string>
@@ -59,7 +68,7 @@ export class AccessControl {
   readonly #principals: Pick<Principals, 'ofSession' | 'ofToken'>
 
   constructor(init: AccessControlInit) {
-    // With an empty token, a client that sends an empty one would have access.
+    // An empty token would grant access to any client that sends an empty token.
     if (init.token === '') throw new DpsError('INVALID_ARGUMENT', 'api: the token is empty')
     this.#tokenHash = hash(init.token)
     const names = [...LOOPBACK_NAMES, init.host, ...(init.allowedHosts ?? [])]
@@ -72,15 +81,17 @@ export class AccessControl {
   }
 
   /**
-   * Checks the Host header. @throws PERMISSION_DENIED for an unknown one. The port of
-   * the host is ignored, because forwarded ports change it, and DNS rebinding needs a name.
+   * Checks that the `Host` header refers to this machine. The port is ignored, because port
+   * forwarding changes it and DNS rebinding depends only on the name.
+   *
+   * @throws PERMISSION_DENIED if the host is unknown
    */
   checkHost(request: HttpRequest): void {
     const host = nameOf(hostOf(request))
-    // When the API listens on all addresses, any IP address is this machine. DNS rebinding can't
-    // use an IP address.
-    // With TLS, the browser has checked the name. Only the certificate of this machine fits.
-    // `X-Forwarded-Proto` doesn't count here: a page on the machine of a proxy could send it.
+    // When the API listens on all addresses, any IP address is accepted, because DNS rebinding
+    // requires a name. With TLS, the browser has already verified the name against this machine's
+    // certificate. `X-Forwarded-Proto` is not trusted here, because a page running on the proxy's
+    // machine could send it.
     const known =
       hasTls(request) ||
       this.#hosts.has(host) ||
@@ -92,7 +103,11 @@ export class AccessControl {
     }
   }
 
-  /** @throws PERMISSION_DENIED for an unknown Host or Origin header */
+  /**
+   * Checks the `Host` and `Origin` headers of a request.
+   *
+   * @throws PERMISSION_DENIED if either is not allowed
+   */
   checkHostAndOrigin({ request, sender }: HttpCall): void {
     this.checkHost(request)
     const { origin } = request.headers
@@ -103,7 +118,10 @@ export class AccessControl {
     }
   }
 
-  /** Returns the sender of a request, found by the bearer token or by the browser's cookie. */
+  /**
+   * Authenticates a request by its bearer token or session cookie, and returns the principal that
+   * sent it.
+   */
   principalOf(http: HttpCall): Principal {
     const { request } = http
     const { authorization } = request.headers
@@ -118,15 +136,18 @@ export class AccessControl {
     return (session && this.#principals.ofSession(session)) ?? NOBODY
   }
 
-  /** Compares the token in constant time. */
+  /**
+   * Returns the principal that a bearer token belongs to. The comparison with the owner's token
+   * takes constant time.
+   */
   principalOfToken(token: string): Principal {
     if (timingSafeEqual(hash(token), this.#tokenHash)) return OWNER
     return this.#principals.ofToken(token) ?? STRANGER
   }
 
   /**
-   * Adds the headers with which the browser lets a web page send its request and read the answer.
-   * The origin must have been checked.
+   * Adds the CORS headers that let a web page send its request and read the response. The caller
+   * must have checked the origin.
    */
   allowOrigin({ headers, method }: HttpRequest, response: HttpResponse): void {
     const { origin } = headers
@@ -180,14 +201,15 @@ const EXPOSED_HEADERS = [
 ].join(', ')
 
 /**
- * Returns whether the request comes from a page of this node, so that its cookie may be accepted. Browsers
- * also add the cookie to requests of other pages on this machine, whatever their port. The headers
- * `Sec-Fetch-Site` and `Origin` name the page that has caused a request. `GET` and `HEAD` may lack `Origin`.
+ * Returns whether the request comes from a page of this node, in which case its cookie can be
+ * trusted. Browsers also attach the cookie to requests from other pages on this machine, regardless
+ * of their port. The `Sec-Fetch-Site` and `Origin` headers identify the initiating page; `GET` and
+ * `HEAD` requests may omit `Origin`.
  */
 function isSentByOwnPage({ request, sender }: HttpCall): boolean {
   const { headers, method = '' } = request
   const site = headers['sec-fetch-site']
-  // "none" means that the user has typed the address or opened a bookmark.
+  // "none" means that the user typed the address or opened a bookmark.
   const isRead = ['GET', 'HEAD'].includes(method) && (site === undefined || site === 'none')
   return site === 'same-origin' || headers.origin === sender.origin || isRead
 }
@@ -196,13 +218,16 @@ function hash(token: string): Buffer {
   return createHash('sha256').update(token).digest()
 }
 
-/** `[::1]:4180` → `[::1]`, `LocalHost:80` → `localhost`. */
+/**
+ * Strips the port from a host and converts it to lower case: `[::1]:4180` → `[::1]`, `LocalHost:80`
+ * → `localhost`.
+ */
 function nameOf(host: string): string {
   return (/^(\[[^\]]*\]|[^:]*)(?::\d*)?$/.exec(host)?.[1] ?? '').toLowerCase()
 }
 
 function bracketed(host: string): string {
-  // `isIP` would compile a long expression at each start.
+  // Avoid `isIP`, which would compile a large regular expression on every startup.
   return host.includes(':') && !host.startsWith('[') ? `[${host}]` : host
 }
 

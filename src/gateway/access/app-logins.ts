@@ -1,22 +1,26 @@
 /**
- * Logins that an app asks for and a person grants in a browser. The app keeps a secret, and the browser gets a ticket
- * that doesn't reveal it.
+ * Login flow in which an app requests access and the user approves it in a browser. The app keeps a
+ * secret, and the browser gets a ticket that doesn't reveal that secret.
  *
- * Anybody can ask. So a request takes no memory here, and can't displace another: its facts are in the signed ticket.
+ * Anyone can request a login, so pending requests are stateless: their data is stored in the signed
+ * ticket. A request therefore uses no memory here and can't evict another request.
  */
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto'
 import { LRUCache } from 'lru-cache'
 import { DpsError, type MonotonicClock } from '../../base/index.js'
 import type { AccessToken } from '../../metadata/index.js'
 
-/** The time to grant a login, as in Nextcloud. */
+/** Time within which the user must approve a login. It matches Nextcloud's limit. */
 export const APP_LOGIN_MS = 20 * 60_000
-/** Ten times as many as one person can have tokens. */
+/**
+ * Maximum number of approved logins to remember. This is ten times the number of tokens that one
+ * user can have.
+ */
 const GRANTS_MAX = 10_000
 const APP_CHARACTERS_MAX = 120
 
 export interface Asker {
-  /** What the app calls itself. */
+  /** Name that the app reports for itself. */
   app: string
   address: string
 }
@@ -28,21 +32,34 @@ interface Ticket extends Asker {
   untilMs: number
 }
 
-/** Apps need a name for every account, and the owner of the node has none. */
+/**
+ * Returns the login name of an account. Apps require one, so the node's owner, who has no user
+ * name, is called `owner`.
+ */
 export function loginNameOf(user: string | undefined): string {
   return user || 'owner'
 }
 
+/**
+ * Issues signed tickets for app logins and remembers which ones were approved. A restart
+ * invalidates all tickets.
+ */
 export class AppLogins {
   readonly #clock: MonotonicClock
   readonly #key = randomBytes(32)
-  /** By the id of the ticket. An entry stays after its use, so that a ticket works only once. */
+  /**
+   * Approved logins by ticket id. Entries are kept after use, so that each ticket works only once.
+   */
   readonly #grants = new LRUCache<string, { invitation?: Invitation }>({ max: GRANTS_MAX })
 
   constructor(clock: MonotonicClock) {
     this.#clock = clock
   }
 
+  /**
+   * Starts a login. Returns the secret that the app polls with and the ticket to open in the
+   * browser.
+   */
   begin({ app, address }: Asker): { secret: string; ticket: string } {
     const secret = randomBytes(32).toString('hex')
     const ticket: Ticket = {
@@ -55,13 +72,21 @@ export class AppLogins {
     return { secret, ticket: `${facts}.${this.#sign('ticket', facts)}` }
   }
 
-  /** Undefined unless the ticket can still be granted. */
+  /**
+   * Returns the app that requested a ticket, or undefined if the ticket is invalid, expired or
+   * already approved.
+   */
   find(text: string): Asker | undefined {
     const ticket = this.#read(text)
     return ticket && { app: ticket.app, address: ticket.address }
   }
 
-  /** @throws NOT_FOUND unless the ticket can still be granted */
+  /**
+   * Approves a login and stores the invitation that `invite` creates. If `invite` fails, the ticket
+   * can be used again.
+   *
+   * @throws NOT_FOUND if the ticket is invalid, expired or already approved
+   */
   async grant<T extends Invitation>(text: string, invite: () => Promise<T>): Promise<T> {
     const ticket = this.#read(text)
     if (ticket === undefined) {
@@ -80,7 +105,10 @@ export class AppLogins {
     }
   }
 
-  /** The invitation for the app with this secret. The cluster decides whether it is still open. */
+  /**
+   * Returns the invitation for the app that has this secret, if its login was approved. The cluster
+   * decides whether the invitation is still valid.
+   */
   invitationOf(secret: string): Invitation | undefined {
     return this.#grants.get(this.#sign('secret', secret))?.invitation
   }

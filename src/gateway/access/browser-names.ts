@@ -1,6 +1,9 @@
-/** Names a browser so that its owner recognises it in a list. */
+/** Derives a display name for a browser, so that users can recognize it in a list of sessions. */
 
-/** The first match counts, because browsers also name the ones from which they descend. */
+/**
+ * User agent substrings and their browsers. The first match wins, because user agents also mention
+ * the browsers they derive from.
+ */
 const BROWSERS = [
   ['Edg', 'Edge'],
   ['OPR/', 'Opera'],
@@ -22,7 +25,10 @@ const SYSTEMS = [
   ['Linux', 'Linux'],
 ] as const
 
-/** For example `Firefox on Linux`. The result contains no text of the header, which the sender chooses. */
+/**
+ * Returns a display name such as `Firefox on Linux`. No text is copied from the header, because the
+ * sender controls it.
+ */
 export function browserNameOf(userAgent = ''): string {
   const [, browser = 'Unknown browser'] = BROWSERS.find(([mark]) => userAgent.includes(mark)) ?? []
   const [, system] = SYSTEMS.find(([mark]) => userAgent.includes(mark)) ?? []

@@ -1,9 +1,11 @@
 /**
- * Logins of browsers. The owner opens an address with a one-time code, or a user enters a password. The page
- * exchanges either for a session, and the browser sends the session's secret in a cookie that scripts can't read.
+ * Browser sessions. The owner opens a URL with a one-time code, or a user enters a password. The
+ * page exchanges either one for a session, and the browser then sends the session secret in a
+ * cookie that scripts can't read.
  *
- * Sessions survive a restart of the node. Codes don't. A session works only at the node that has opened it. The cluster
- * lists those of users, and a session ends when it leaves that list. Without a quorum, it is listed later.
+ * Sessions survive a restart of the node, but codes don't. A session is valid only on the node that
+ * created it. User sessions are also registered in the cluster state, and removing one from there
+ * revokes it. If there is no quorum at login, the session is registered later.
  */
 
 import { createHash, randomBytes } from 'node:crypto'
@@ -32,19 +34,25 @@ import {
 } from '../../metadata/index.js'
 import { browserNameOf } from './browser-names.js'
 
-/** Lifetime of a login code. The node prints one when it starts, so users need some time to open it. */
+/** Lifetime of a login code. The node prints one at startup, so users need some time to open it. */
 const LOGIN_MS = HOUR_MS
-/** If there are more unused codes, the oldest one is dropped. */
+/** Maximum number of unused login codes. Beyond this, the oldest code is dropped. */
 const CODES_MAX = 64
-/** A session ends after this time without a request, */
+/** Idle timeout of a session: it expires after this long without a request. */
 const IDLE_MS = 30 * DAY_MS
-/** and at the latest this long after its start. */
+/** Maximum lifetime of a session, regardless of activity. */
 export const SESSION_MS = 90 * DAY_MS
-/** Logging in and out waits this long for the cluster, and then goes on without it. */
+/**
+ * How long a login or logout waits for the cluster before it continues without updating the
+ * cluster's session list.
+ */
 const LISTING_MS = 2_000
-/** After a failure, the next use after this time tries again to list the session. */
+/**
+ * Minimum delay before a failed attempt to register a session with the cluster is retried, on the
+ * session's next use.
+ */
 const LISTING_RETRY_MS = MINUTE_MS
-/** The last use is stored only this often, because it changes with each request. */
+/** Minimum interval between saves of the last-used times, which change with every request. */
 const SAVE_MS = DAY_MS
 
 const KEY = 'sessions'
@@ -57,7 +65,7 @@ export interface BrowserSessionsComponents {
 }
 
 export interface Login {
-  /** Must not be logged. */
+  /** The one-time login code. It is a secret and must not be logged. */
   code: string
   expires: Date
 }
@@ -68,39 +76,45 @@ interface BrowserSession {
   from: string
   createdMs: number
   usedMs: number
-  /** Undefined: the owner of the node. `version` is the user's `loginVersion` at the login. */
+  /**
+   * The session's user, or undefined for the node's owner. `version` is the user's `loginVersion`
+   * at the time of login.
+   */
   user?: { name: string; version: number }
-  /** True once this node has seen the session in the list of the cluster. */
+  /** Whether this node has ever seen the session in the cluster's session list. */
   isListed?: boolean
 }
 
-/** The browser that logs in. */
+/** The browser that is logging in. */
 export interface Browser {
   userAgent?: string | undefined
-  /** Its network address. */
+  /** Network address of the browser. */
   from: string
 }
 
 export interface ActiveSession {
   id: string
-  /** Undefined: the owner of the node. */
+  /** Name of the session's user, or undefined for the node's owner. */
   user: string | undefined
-  /** False once the session has ended. */
+  /** Returns false once the session has expired or been revoked. */
   isOpen(): boolean
 }
 
-/** Codes and secrets are 32 random bytes in base64url. The id of a session is 16 hexadecimal digits, and no secret. */
+/**
+ * Manages login codes and browser sessions. Codes and session secrets are 32 random bytes in
+ * base64url. A session id is 16 hexadecimal digits and is not secret.
+ */
 export class BrowserSessions {
   readonly serviceId = 'browser-sessions'
   readonly #components: BrowserSessionsComponents
-  /** The sessions by the hash of their secret. So the database contains no secrets. */
+  /** Sessions keyed by the hash of their secret, so that the database contains no secrets. */
   #sessions = new Map<string, BrowserSession>()
-  /** The unused logins by the hash of their code. */
+  /** Unused logins, keyed by the hash of their code. */
   readonly #logins = new LRUCache<string, { expiresMs: number; onUsed(): void }>({
     max: CODES_MAX,
   })
   readonly #writes = new SerialQueue()
-  /** Sessions that this node has tried to list a short while ago. */
+  /** Time of this node's latest attempt to register each session with the cluster. */
   readonly #listedMs = new WeakMap<BrowserSession, number>()
   readonly #listeners = new Set<() => void>()
   #unhook: (() => void) | undefined
@@ -110,26 +124,31 @@ export class BrowserSessions {
     this.#components = components
   }
 
+  /** Loads the stored sessions and starts watching the cluster's session list. */
   async start(): Promise<void> {
     const stored = await this.#components.table.get(KEY)
     if (stored !== undefined) this.#sessions = new Map(JSON.parse(Buffer.from(stored).toString()))
     this.#unhook = this.#components.people.onChange(() => this.#noteListed())
   }
 
-  /** The listener runs after {@link end} or {@link close} has ended a session of this node. */
+  /**
+   * Registers a listener that is called after {@link end} or {@link close} revokes a session of
+   * this node.
+   */
   onChange(listener: () => void): void {
     this.#listeners.add(listener)
   }
 
+  /** Stops watching the cluster's session list and closes the write queue. */
   stop(): Promise<void> {
     this.#unhook?.()
     return this.#writes.close()
   }
 
   /**
-   * Creates a code with which one browser can log in as the owner, within an hour.
+   * Creates a one-time code that logs a browser in as the owner. The code is valid for one hour.
    *
-   * @param onUsed called when a browser has used the code
+   * @param onUsed called when a browser redeems the code
    */
   createLogin(onUsed: () => void = () => {}): Login {
     const code = newSecret()
@@ -139,8 +158,8 @@ export class BrowserSessions {
   }
 
   /**
-   * Yields a new login, and ends when a browser has used it. Rejects with the signal's reason; the
-   * login stays valid.
+   * Yields a new login code, then finishes when a browser redeems it. If the signal is aborted,
+   * rejects with its reason and leaves the code valid.
    */
   async *login({ signal }: AbortOptions = {}): AsyncGenerator<Login, void, void> {
     let onUsed!: () => void
@@ -152,8 +171,8 @@ export class BrowserSessions {
   }
 
   /**
-   * Exchanges a code for the secret of a new session. Returns `undefined` if the code is unknown, too
-   * old or was used before.
+   * Exchanges a login code for the secret of a new session. Returns `undefined` if the code is
+   * unknown, expired or already used.
    */
   async open(code: string, browser: Browser): Promise<string | undefined> {
     const key = hash(code)
@@ -168,10 +187,10 @@ export class BrowserSessions {
   }
 
   /**
-   * Returns the secret of a new session.
+   * Creates a session for a user and returns its secret.
    *
-   * @param user as it was when the caller checked the password
-   * @throws UNAUTHENTICATED if the password was changed meanwhile
+   * @param user the user record against which the caller verified the password
+   * @throws UNAUTHENTICATED if the password has changed since
    */
   async openFor(user: User, browser: Browser): Promise<string> {
     const { secret, session } = await this.#create(browser, {
@@ -220,13 +239,16 @@ export class BrowserSessions {
     }
   }
 
-  /** Runs at each change, because a session can be listed and ended between two uses. */
+  /**
+   * Marks the sessions that appear in the cluster's session list. This runs on every change,
+   * because a session can be registered and revoked between two requests.
+   */
   #noteListed(): void {
     const found = [...this.#sessions.values()].filter(
       (each) => !each.isListed && this.#isInList(each),
     )
     for (const session of found) session.isListed = true
-    // After an error, the next write stores it.
+    // If this save fails, the next one stores the flag.
     if (found.length > 0) this.#save().catch(() => {})
   }
 
@@ -246,18 +268,21 @@ export class BrowserSessions {
     return user !== undefined && loginVersion(user) === session.user.version
   }
 
-  /** Extends an open session. Returns undefined if the secret belongs to none. */
+  /**
+   * Returns the active session that has this secret and resets its idle timeout. Returns undefined
+   * if there is none.
+   */
   use(secret: string): ActiveSession | undefined {
     const key = hash(secret)
     const session = this.#sessions.get(key)
     const nowMs = this.#components.clock.now()
     if (session === undefined) return undefined
-    // A clock that was ahead must not make the session last longer.
+    // Timestamps from a clock that was running ahead must not prolong the session.
     if (isWrongDate(session.createdMs, nowMs)) session.createdMs = nowMs
     if (isWrongDate(session.usedMs, nowMs)) session.usedMs = nowMs
     if (!this.#isOpen(session)) return undefined
     session.usedMs = nowMs
-    // An error is ignored. Its only effect is that the session may end earlier after a restart.
+    // Errors are ignored, because at worst the session expires earlier after a restart.
     if (Math.abs(nowMs - this.#savedMs) > SAVE_MS) this.#save().catch(() => {})
     if (session.user !== undefined && !session.isListed) {
       const isDue = Math.abs(nowMs - (this.#listedMs.get(session) ?? 0)) > LISTING_RETRY_MS
@@ -268,9 +293,9 @@ export class BrowserSessions {
   }
 
   /**
-   * The open sessions, the newest first.
+   * Returns a user's active sessions, newest first.
    *
-   * @param user undefined: the owner, whose sessions only this node knows
+   * @param user the user name, or undefined for the owner, whose sessions only this node knows
    */
   list(user: string | undefined): LoginRecord[] {
     const { people, clock } = this.#components
@@ -284,10 +309,10 @@ export class BrowserSessions {
   }
 
   /**
-   * Ends a session, whichever node has opened it.
+   * Revokes a session, regardless of which node created it.
    *
-   * @param user undefined: the owner
-   * @throws UNAVAILABLE without a quorum. A session of this node has ended all the same
+   * @param user the user name, or undefined for the owner
+   * @throws UNAVAILABLE if there is no quorum. A session of this node is revoked nevertheless
    */
   async end(user: string | undefined, id: string, options: ExecuteOptions): Promise<void> {
     const [key] = this.#sessionsOf(user).find(([, session]) => session.id === id) ?? []
@@ -300,17 +325,22 @@ export class BrowserSessions {
     await this.#components.people.change({ type: 'endLogins', user, ids: [id] }, options)
   }
 
-  /** Like {@link end} for a session of this node, and works without a quorum. The list then keeps it until it is too old. */
+  /**
+   * Revokes a session of this node. Unlike {@link end}, it succeeds without a quorum; the cluster's
+   * session list then keeps the entry until it expires.
+   */
   async close(user: string | undefined, id: string, options: ExecuteOptions): Promise<void> {
     await this.end(user, id, { ...options, timeoutMs: LISTING_MS }).catch(() => this.#save())
   }
 
-  /** Ends all sessions and unused codes at once. Resolves when that is stored. */
+  /**
+   * Immediately revokes all sessions and unused login codes. Resolves once the change is stored.
+   */
   closeAll(): Promise<void> {
     const names = new Set([...this.#sessions.values()].flatMap(({ user }) => user?.name ?? []))
     for (const user of names) {
       const ids = this.#sessionsOf(user).map(([, { id }]) => id)
-      // After an error, the list shows sessions that no longer work.
+      // If this fails, the cluster's session list shows sessions that no longer work.
       this.#components.people.change({ type: 'endLogins', user, ids }).catch(() => {})
     }
     this.#sessions.clear()
@@ -329,7 +359,11 @@ export class BrowserSessions {
     }
   }
 
-  /** Nobody can end the sessions of others by logging in often. Ended ones go first, then the least recently used. */
+  /**
+   * Evicts one of the user's sessions if the user is at the limit: an invalid one if possible,
+   * otherwise the least recently used. The limit is per user, so that repeated logins can't evict
+   * other users' sessions.
+   */
   #makeRoomFor(name: string | undefined): void {
     const own = this.#sessionsOf(name)
     if (own.length < LOGINS_MAX) return
@@ -350,7 +384,10 @@ function hasEnded({ createdMs, usedMs }: BrowserSession, nowMs: number): boolean
   return nowMs - usedMs > IDLE_MS || nowMs - createdMs > SESSION_MS
 }
 
-/** The code is in the fragment of the address, because browsers never send fragments over the network. */
+/**
+ * Returns the URL that logs in with a code. The code is in the fragment, which browsers never send
+ * over the network.
+ */
 export function loginUrl(apiUrl: string, code: string): string {
   return `${apiUrl}/#login=${code}`
 }

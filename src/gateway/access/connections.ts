@@ -1,6 +1,7 @@
 /**
- * The connections of all ports. When there are too many, the party with the most loses one. So a new connection always
- * gets in, and can show whose it is.
+ * Tracks the connections on all ports. When there are too many, a connection of the party that has
+ * the most is evicted. A new connection is therefore always accepted and gets a chance to
+ * authenticate.
  */
 import type { Socket } from 'node:net'
 import { OWNER_PARTY, type Party } from '../../base/index.js'
@@ -8,32 +9,50 @@ import { unmapped } from '../http/addresses.js'
 import type { HttpResponse } from '../http/http.js'
 import { type Principal, partyOf, STRANGER } from './principal.js'
 
-/** With TLS and a read that waits, a connection takes up to about 200 KiB. */
+/** Maximum number of open connections. One with TLS and a pending read uses up to about 200 KiB. */
 const CONNECTIONS_MAX = 512
-/** Also those that were refused: a client that reads nothing keeps them open. More than all calls that may run. */
+/**
+ * Maximum number of open responses. It includes rejections, which stay open if the client doesn't
+ * read them, and it exceeds the limit on concurrent calls.
+ */
 const RESPONSES_MAX = 4096
-/** Time for the client to read why its calls have ended. */
+/**
+ * Grace period before a revoked client is disconnected, so that it can read why its calls were
+ * aborted.
+ */
 const ENDED_GRACE_MS = 2_000
 
-/** HTTP/2 wraps the socket in an object that also has these fields. */
+/**
+ * The fields that identify a connection. The object in which HTTP/2 wraps the socket also has them.
+ */
 type Ends = Pick<Socket, 'remoteAddress' | 'remotePort' | 'localPort'>
 
 export interface CountedConnection {
-  /** Who has used it last. The connection of a proxy changes hands. */
+  /**
+   * Principal that used the connection most recently. A proxy's connection is shared by several
+   * principals.
+   */
   principal: Principal
   party: Party
-  /** Whether it has made a request of HTTP. Those of our own client don't. */
+  /**
+   * Whether the connection has carried an HTTP request. The connections of our own client don't use
+   * HTTP.
+   */
   isHttp: boolean
   readonly key: string
   readonly socket: Socket
-  /** Those that are not closed, and for whom they are. */
+  /** Open responses on this connection, each with the principal it is for. */
   readonly responses: Map<HttpResponse, Principal>
 }
 
+/**
+ * Enforces the limits on open connections and responses by evicting a connection of the heaviest
+ * party.
+ */
 export class Connections {
   readonly #max: number
   readonly #responsesMax: number
-  /** The oldest first. */
+  /** Open connections, oldest first. */
   readonly #open = new Map<string, CountedConnection>()
   #responses = 0
 
@@ -42,7 +61,10 @@ export class Connections {
     this.#responsesMax = responsesMax
   }
 
-  /** May destroy this socket or another one. */
+  /**
+   * Starts tracking a socket. If that exceeds the connection limit, destroys this socket or another
+   * one.
+   */
   add(socket: Socket): void {
     const key = keyOf(socket)
     const party = partyOf(STRANGER, unmapped(socket.remoteAddress))
@@ -57,7 +79,7 @@ export class Connections {
     this.#open.set(key, connection)
     socket.once('close', () => {
       this.#forget(connection)
-      // Node.js doesn't tell the responses of pipelined requests that wait for their turn.
+      // Node.js doesn't emit `close` on the responses of pipelined requests that are still queued.
       setImmediate(() => {
         for (const response of connection.responses.keys()) {
           if (!('stream' in response)) response.destroy().emit('close')
@@ -67,7 +89,10 @@ export class Connections {
     if (this.#open.size > this.#max) this.#closeOne(() => 1)
   }
 
-  /** Counts a response until it is closed. May destroy a connection. */
+  /**
+   * Tracks a response until it closes, and returns its connection. Evicts a connection if there are
+   * too many responses.
+   */
   addResponse(ends: Ends, response: HttpResponse): CountedConnection | undefined {
     const connection = this.#open.get(keyOf(ends))
     if (connection === undefined) return undefined
@@ -81,14 +106,17 @@ export class Connections {
     return connection
   }
 
+  /** Returns the tracked connection with these endpoints, if there is one. */
   of(ends: Ends): CountedConnection | undefined {
     return this.#open.get(keyOf(ends))
   }
 
   /**
-   * Closes the connections of principals whose rights have ended, unless others use them meanwhile.
+   * Closes the connections of principals whose access was revoked, after a grace period. Spares
+   * connections that other principals have used in the meantime.
    *
-   * @param awaitsAnswer whether the principal still has a call that must answer. Its connections are closed afterwards
+   * @param awaitsAnswer returns whether the principal has a call that still has to respond, in
+   *   which case its connections are closed after that call
    */
   closeThoseOf(
     ended: Pick<ReadonlySet<Principal>, 'has'>,
@@ -117,7 +145,10 @@ export class Connections {
     this.#responses -= connection.responses.size
   }
 
-  /** The owner loses only idle connections. A proxy opens a new one when it loses an idle one. */
+  /**
+   * Evicts a connection of the heaviest party, preferably an idle one, which a proxy simply
+   * reopens. The owner's connections are evicted only if they are idle.
+   */
   #closeOne(weightOf: (connection: CountedConnection) => number): void {
     const closable = [...this.#open.values()].filter(
       (one) => weightOf(one) > 0 && (one.party.name !== OWNER_PARTY.name || isIdle(one)),
@@ -126,13 +157,14 @@ export class Connections {
     const ofMember = heaviest(ofName, ({ member }) => member, weightOf)
     const chosen = ofMember.find(isIdle) ?? ofMember[0]
     if (chosen === undefined) return
-    // The `close` event comes later. Until then this connection must not be chosen again.
+    // The `close` event is asynchronous, and this connection must not be chosen again before it
+    // fires.
     this.#forget(chosen)
     chosen.socket.destroy()
   }
 }
 
-/** Counts the connection for the principal that has just used it. */
+/** Attributes a connection to the principal that has just used it. */
 export function assign(connection: CountedConnection, principal: Principal, address: string): void {
   connection.principal = principal
   connection.party = partyOf(principal, address)
@@ -142,7 +174,7 @@ function isIdle({ isHttp, responses }: CountedConnection): boolean {
   return isHttp && responses.size === 0
 }
 
-/** Groups connections by their party, and returns the group with the largest weight. */
+/** Groups connections by party and returns the group with the highest total weight. */
 function heaviest(
   connections: readonly CountedConnection[],
   groupOf: (party: Party) => string | undefined,

@@ -1,7 +1,8 @@
 /**
- * A device cookie shows that a client has logged in with this password before, even if strangers share its address. It
- * gives no rights, only a limit of its own for failed logins. Source: OWASP, "Slow Down Online Guessing Attacks with
- * Device Cookies". It works on all nodes, until the password changes.
+ * A device cookie proves that a client has logged in with the current password before, even if it
+ * shares its IP address with strangers. It grants no rights, only a separate rate limit for failed
+ * logins. It is valid on all nodes until the password changes. Source: OWASP, "Slow Down Online
+ * Guessing Attacks with Device Cookies".
  */
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto'
 import { DAY_MS } from '../../base/index.js'
@@ -11,10 +12,13 @@ import { cookieOf, setCookie } from './session-cookie.js'
 
 const NAME = 'dps-device'
 const ID_BYTES = 16
-/** Browsers keep no cookie for longer. */
+/** Lifetime of the device cookie. This is the longest that browsers allow. */
 const LIFETIME_MS = 400 * DAY_MS
 
-/** Returns the id of the device. Undefined without a valid cookie for this password. */
+/**
+ * Returns the id in the request's device cookie, or undefined if there is no valid cookie for this
+ * password.
+ */
 export function deviceOf(
   request: HttpRequest,
   password: PasswordHash | undefined,
@@ -25,7 +29,12 @@ export function deviceOf(
   return proof.length === expected.length && timingSafeEqual(proof, expected) ? id : undefined
 }
 
-/** Call it after a login. @param path where the client logs in */
+/**
+ * Sets a device cookie unless the client already has a valid one. Call this after a successful
+ * login.
+ *
+ * @param path URL path at which the client logs in
+ */
 export function rememberDevice(
   http: HttpCall,
   password: PasswordHash | undefined,
@@ -37,7 +46,10 @@ export function rememberDevice(
   setCookie(http, { name: NAME, value, path, maxAge: LIFETIME_MS / 1000, sameSite: 'strict' })
 }
 
-/** HMAC-SHA-256 (RFC 2104). Its key depends on a secret salt, so a cookie can't be used to test passwords. */
+/**
+ * Computes the HMAC-SHA-256 (RFC 2104) of a device id. The key depends on a secret salt, so a
+ * cookie can't be used to guess passwords offline.
+ */
 function proofOf(id: string, { hash }: PasswordHash): Buffer {
   return createHmac('sha256', hash).update(`device ${id}`).digest()
 }

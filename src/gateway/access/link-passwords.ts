@@ -1,6 +1,7 @@
 /**
- * Passwords of links for guests. The right password is exchanged for a cookie, because browsers also load pictures and
- * downloads. The cookie works on all nodes and after a restart, until the password of the link changes.
+ * Password protection for shared links. The correct password is exchanged for a cookie, because the
+ * browser also has to load images and downloads. The cookie is valid on all nodes and across
+ * restarts, until the link's password changes.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { DpsError } from '../../base/index.js'
@@ -10,6 +11,7 @@ import type { LoginLimits } from './login-limits.js'
 import { isPassword } from './passwords.js'
 import { cookieOf, setCookie } from './session-cookie.js'
 
+/** Verifies link passwords, and issues and checks the cookies that unlock a link. */
 export class LinkPasswords {
   readonly #limits: LoginLimits
 
@@ -17,7 +19,10 @@ export class LinkPasswords {
     this.#limits = limits
   }
 
-  /** Whether the guest may use the link: it has no password, or the guest has entered it. */
+  /**
+   * Returns whether the guest may use the link, either because it has no password or because the
+   * guest has entered it.
+   */
   isOpen(request: HttpRequest, link: AccessToken): boolean {
     if (link.password === undefined) return true
     const proof = Buffer.from(cookieOf(request, nameFor(link)) ?? '', 'base64url')
@@ -25,7 +30,12 @@ export class LinkPasswords {
     return proof.length === expected.length && timingSafeEqual(proof, expected)
   }
 
-  /** @throws UNAUTHENTICATED for a wrong password, RESOURCE_EXHAUSTED after too many attempts */
+  /**
+   * Verifies a link's password and sets the cookie that unlocks the link.
+   *
+   * @throws UNAUTHENTICATED if the password is wrong
+   * @throws RESOURCE_EXHAUSTED after too many failed attempts
+   */
   async open(
     http: HttpCall,
     { link, password }: { link: AccessToken; password: string },
@@ -40,7 +50,10 @@ export class LinkPasswords {
   }
 }
 
-/** HMAC-SHA-256 (RFC 2104). Its key depends on a secret salt, so a cookie can't be used to test passwords. */
+/**
+ * Computes the HMAC-SHA-256 (RFC 2104) of a link id. The key depends on a secret salt, so a cookie
+ * can't be used to guess passwords offline.
+ */
 function proofOf(id: string, { hash }: PasswordHash): Buffer {
   return createHmac('sha256', hash).update(`link ${id}`).digest()
 }

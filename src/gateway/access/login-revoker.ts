@@ -1,6 +1,7 @@
 /**
- * Ends all logins of browsers on this node when a member is reported as lost: its browser may have a cookie for any
- * node. A node that was offline does so when it learns of the report.
+ * Revokes all browser sessions on this node when a member is reported lost, because a browser on
+ * that machine may have a cookie for any node. A node that was offline revokes its sessions when it
+ * learns of the report.
  */
 import { type Part, SerialQueue, type Table } from '../../base/index.js'
 import type { AccessDirectory } from '../../metadata/index.js'
@@ -14,9 +15,10 @@ export interface LoginRevokerComponents {
   log: Log
 }
 
-/** The number of lost nodes that the stored sessions take into account. */
+/** Table key for the number of lost nodes that the stored sessions already account for. */
 const KEY = 'lost-nodes'
 
+/** Watches the cluster's count of lost nodes and revokes all browser sessions when it changes. */
 export class LoginRevoker implements Part {
   readonly serviceId = 'login-revoker'
   readonly #components: LoginRevokerComponents
@@ -29,7 +31,10 @@ export class LoginRevoker implements Part {
     this.#components = components
   }
 
-  /** Call it after the sessions have started, and before the first request. */
+  /**
+   * Starts watching for lost nodes. Call this after the sessions have been loaded and before the
+   * first request is served.
+   */
   async start(): Promise<void> {
     const { table, people } = this.#components
     this.#lostNodes = Number(Buffer.from((await table.get(KEY)) ?? []).toString())
@@ -37,12 +42,13 @@ export class LoginRevoker implements Part {
     this.#check()
   }
 
+  /** Stops watching for lost nodes and closes the write queue. */
   stop(): Promise<void> {
     this.#unhook()
     return this.#writes.close()
   }
 
-  /** The listener runs after all logins have ended. */
+  /** Registers a listener that is called after all sessions have been revoked. */
   onEnded(listener: () => void): void {
     this.#listeners.add(listener)
   }
@@ -54,7 +60,8 @@ export class LoginRevoker implements Part {
     this.#lostNodes = lostNodes
     const closed = sessions.closeAll()
     for (const listener of this.#listeners) listener()
-    // The number is stored last, so that the next start repeats this after a crash or with a full disk.
+    // Store the count last, so that the next startup repeats the revocation after a crash or a full
+    // disk.
     void Promise.all([
       closed,
       this.#writes.run(() => closed.then(() => table.put(KEY, Buffer.from(`${lostNodes}`)))),

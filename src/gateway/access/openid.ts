@@ -1,23 +1,25 @@
 /**
- * Logins with an account at another server (OpenID Connect), for example that of a company or of a mail provider.
+ * Login through an external identity provider (OpenID Connect), such as that of a company or an
+ * email service.
  *
- * The browser goes to that server, where the person logs in, and comes back with a code. This node exchanges the code
- * for a signed statement of who the person is. Nobody gets an account by this: an admin has added the user before.
+ * The browser is redirected to the provider, where the user logs in, and returns with an
+ * authorization code. This node exchanges the code for a signed ID token. This never creates an
+ * account: an admin must have added the user first.
  */
 import { LRUCache } from 'lru-cache'
 import type { Configuration } from 'openid-client'
 import { DpsError, type WallClock } from '../../base/index.js'
 
 export interface OpenIdSettings {
-  /** Address of the other server, as it names itself. */
+  /** The provider's issuer URL, exactly as the provider reports it. */
   issuer: string
   clientId: string
   clientSecret: string
-  /** The field of the statement that contains the name of the user. */
+  /** The ID token claim that contains the user name. */
   claim: string
 }
 
-/** A login that has begun. */
+/** A login that is in progress. */
 interface Attempt {
   verifier: string
   nonce: string
@@ -25,13 +27,14 @@ interface Attempt {
 }
 
 const ATTEMPT_MS = 10 * 60_000
-/** The oldest ones are forgotten first. */
+/** Maximum number of logins in progress. Beyond this, the oldest is evicted. */
 const ATTEMPTS_MAX = 1_000
 
+/** Runs the OpenID Connect authorization code flow, with PKCE, against one provider. */
 export class OpenIdLogins {
   readonly #settings: OpenIdSettings
   readonly #clock: WallClock
-  /** By their state, which is a random text. */
+  /** Logins in progress, keyed by their random `state` parameter. */
   readonly #attempts = new LRUCache<string, Attempt>({ max: ATTEMPTS_MAX })
   #configuration: Promise<Configuration> | undefined
 
@@ -40,14 +43,17 @@ export class OpenIdLogins {
     this.#clock = clock
   }
 
-  /** The host name of the other server, for people. */
+  /** Host name of the provider, for display to users. */
   get provider(): string {
     return new URL(this.#settings.issuer).host
   }
 
   /**
-   * @param redirectUri where the browser comes back to
-   * @returns the address of the login page, and a text that the browser must bring back
+   * Starts a login at the provider.
+   *
+   * @param redirectUri the URL to which the provider redirects the browser afterwards
+   * @returns the URL of the provider's login page, and the `state` value that the browser must
+   *   return with
    */
   async begin(redirectUri: string): Promise<{ url: URL; state: string }> {
     const openId = await import('openid-client')
@@ -68,9 +74,11 @@ export class OpenIdLogins {
   }
 
   /**
-   * @param answer the address with which the browser came back
-   * @returns the name of the user
-   * @throws UNAUTHENTICATED if the other server doesn't confirm a name
+   * Completes a login by exchanging the authorization code for an ID token.
+   *
+   * @param answer the callback URL that the browser returned with
+   * @returns the user name, in lower case
+   * @throws UNAUTHENTICATED if the provider doesn't confirm a user name
    */
   async finish(answer: URL, state: string): Promise<string> {
     const openId = await import('openid-client')
@@ -109,14 +117,17 @@ export class OpenIdLogins {
         hint: 'choose another field in the setting openid.claim',
       })
     }
-    // Otherwise anybody could enter the address of somebody else there.
+    // Without verification, anyone could register someone else's email address with the provider.
     if (claim === 'email' && claims.email_verified !== true) {
       throw new DpsError('UNAUTHENTICATED', `${this.provider} has not verified the address ${name}`)
     }
     return name.toLowerCase()
   }
 
-  /** The other server may be away when this node starts, so it is asked at the first login. */
+  /**
+   * Returns the provider's configuration. It is fetched at the first login, because the provider
+   * may be unreachable when this node starts.
+   */
   #discover(): Promise<Configuration> {
     this.#configuration ??= this.#askProvider().catch((cause) => {
       this.#configuration = undefined
@@ -129,7 +140,7 @@ export class OpenIdLogins {
     const { allowInsecureRequests, discovery } = await import('openid-client')
     const { clientId, clientSecret } = this.#settings
     const issuer = new URL(this.#settings.issuer)
-    // The settings allow this only for a server on this machine.
+    // The settings allow plain HTTP only for a provider on this machine.
     const execute = issuer.protocol === 'http:' ? [allowInsecureRequests] : []
     return discovery(issuer, clientId, clientSecret || undefined, undefined, { execute })
   }

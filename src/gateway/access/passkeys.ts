@@ -1,6 +1,7 @@
 /**
- * Checks logins with passkeys (WebAuthn). The browser signs a challenge of this node with a private key that never
- * leaves the person's device. It only does so for the host name at which the passkey was added.
+ * Verifies passkey logins (WebAuthn). The browser signs a challenge from this node with a private
+ * key that never leaves the user's device. It does so only for the host name for which the passkey
+ * was registered.
  */
 import {
   createHmac,
@@ -15,21 +16,29 @@ import type { PasskeyProof } from './webauthn.js'
 
 type KnownKey = Pick<Passkey, 'id' | 'publicKey'>
 
-/** A person needs some time to find the phone or the key. */
+/** Lifetime of a challenge. It gives the user time to find their phone or security key. */
 const CHALLENGE_MS = 5 * 60_000
 const NONCE_BYTES = 16
 const HASH_BYTES = 32
 
+/** Issues passkey challenges and verifies the signed responses. */
 export class Passkeys {
   readonly #clock: WallClock
   readonly #key = randomBytes(32)
-  /** Challenges with which somebody has logged in, and when they end. All others need no memory. */
+  /**
+   * Expiry times of the challenges that were used to log in, to prevent replay. Unused challenges
+   * take up no memory.
+   */
   readonly #used = new Map<string, number>()
 
   constructor(clock: WallClock) {
     this.#clock = clock
   }
 
+  /**
+   * Creates a challenge in base64url that is valid for five minutes. It is authenticated with an
+   * HMAC, so it doesn't need to be stored.
+   */
   createChallenge(): string {
     const body = Buffer.alloc(8 + NONCE_BYTES)
     body.writeDoubleBE(this.#clock.now() + CHALLENGE_MS)
@@ -38,9 +47,10 @@ export class Passkeys {
   }
 
   /**
-   * Whether one of the passkeys has signed an unused challenge of this node. A challenge works once.
+   * Returns whether one of the passkeys signed an unused challenge from this node, and marks that
+   * challenge as used.
    *
-   * @param host as the browser has sent it, with the port
+   * @param host the host as the browser sent it, including the port
    */
   async accepts(
     proof: PasskeyProof,
@@ -62,20 +72,25 @@ export class Passkeys {
     const seal = bytes.subarray(8 + NONCE_BYTES)
     if (seal.length !== HASH_BYTES || !timingSafeEqual(seal, this.#seal(body))) return false
     const endsMs = body.readDoubleBE()
-    // Several texts can mean the same bytes.
+    // Re-encode the challenge, because different base64url strings can decode to the same bytes.
     const text = bytes.toString('base64url')
     if (endsMs <= nowMs || this.#used.has(text)) return false
     this.#used.set(text, endsMs)
     return true
   }
 
-  /** HMAC-SHA-256 (RFC 2104) with a key of this run. */
+  /** Computes an HMAC-SHA-256 (RFC 2104) with a key that is generated at each startup. */
   #seal(body: Uint8Array): Buffer {
     return createHmac('sha256', this.#key).update(body).digest()
   }
 }
 
-/** @throws INVALID_ARGUMENT unless it is a key of a kind that browsers use for passkeys */
+/**
+ * Parses the public key of a passkey from DER-encoded SPKI.
+ *
+ * @throws INVALID_ARGUMENT if it is not a type of key that browsers use for passkeys (Ed25519, RSA
+ *   or P-256)
+ */
 export function readPublicKey(der: Uint8Array): KeyObject {
   try {
     const key = createPublicKey({ key: Buffer.from(der), format: 'der', type: 'spki' })
@@ -83,7 +98,7 @@ export function readPublicKey(der: Uint8Array): KeyObject {
     const { asymmetricKeyType: type } = key
     if (type === 'ed25519' || type === 'rsa' || curve === 'prime256v1') return key
   } catch {
-    // The error below says it.
+    // Fall through to the error below.
   }
   throw new DpsError('INVALID_ARGUMENT', 'this kind of passkey is not supported')
 }

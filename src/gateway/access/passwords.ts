@@ -4,27 +4,41 @@ import { wordlist } from '@scure/bip39/wordlists/english.js'
 import { DpsError, SerialQueue } from '../../base/index.js'
 import type { PasswordHash } from '../../metadata/index.js'
 
-/** Takes about 80 ms and 32 MiB. */
+/** The scrypt cost parameters. One hash takes about 80 ms and 32 MiB. */
 const COST = { log2N: 15, r: 8, p: 1 }
 const SALT_BYTES = 16
 const HASH_BYTES = 32
 const CHARACTERS_MIN = 8
-/** A longer password takes no longer to hash. This limits what a request can contain. */
+/**
+ * Maximum password length. It only limits the size of requests, since longer passwords don't take
+ * longer to hash.
+ */
 export const PASSWORD_CHARACTERS_MAX = 256
 
-/** Together 55 bits, which nobody can guess through scrypt. */
+/**
+ * Number of words in a generated password. Five words give 55 bits of entropy, too many to
+ * brute-force through scrypt.
+ */
 const WORDS = 5
 
+/** Generates a password of five random words joined by hyphens. */
 export function newPassword(): string {
   return Array.from({ length: WORDS }, () => wordlist[randomInt(wordlist.length)]).join('-')
 }
 
-/** One after the other, so that many logins at once can't occupy the memory and all threads. */
+/** Serializes hashing, so that a burst of logins can't exhaust memory or the thread pool. */
 const queue = new SerialQueue()
-/** Strangers with many addresses can make a long queue. Known clients don't wait in it. */
+/**
+ * Separate hashing queue for unknown clients, so that an attacker with many addresses can't delay
+ * known clients.
+ */
 const queueOfStrangers = new SerialQueue()
 
-/** @throws INVALID_ARGUMENT for a password that is too short or too long */
+/**
+ * Hashes a new password with a random salt.
+ *
+ * @throws INVALID_ARGUMENT if the password is too short or too long
+ */
 export function hashPassword(password: string): Promise<PasswordHash> {
   const { length } = [...password]
   if (length < CHARACTERS_MIN || length > PASSWORD_CHARACTERS_MAX) {
@@ -37,14 +51,22 @@ export function hashPassword(password: string): Promise<PasswordHash> {
   return hashed(password, { ...COST, salt: randomBytes(SALT_BYTES) }, queue)
 }
 
-/** Stands for the password of an unknown user, so that an attempt takes as long as for a known one. */
+/**
+ * Dummy hash for unknown users, so that a login attempt takes as long as it does for an existing
+ * user.
+ */
 const NO_PASSWORD: PasswordHash = {
   ...COST,
   salt: randomBytes(SALT_BYTES),
   hash: randomBytes(HASH_BYTES),
 }
 
-/** @param expected undefined if there is no such user, or the user has no password. The result is then false */
+/**
+ * Returns whether a password matches a stored hash.
+ *
+ * @param expected undefined if the user doesn't exist or has no password, in which case the result
+ *   is false
+ */
 export async function isPassword(
   password: string,
   expected: PasswordHash | undefined,
@@ -62,7 +84,8 @@ function hashed(
 ): Promise<PasswordHash> {
   const { salt, log2N, r, p } = parameters
   const N = 2 ** log2N
-  // The same text can have several forms in Unicode, which depend on the keyboard.
+  // Normalize the password, because different keyboards can produce different Unicode forms of the
+  // same text.
   const text = password.normalize('NFC')
   return turns.run(
     () =>

@@ -1,4 +1,4 @@
-/** Principals (the senders of calls) and their rights. */
+/** Principals (the identities that make calls) and their permissions. */
 import { DpsError, type Folders, OWNER_PARTY, type Party, WriteScope } from '../../base/index.js'
 import {
   type Caller,
@@ -11,16 +11,20 @@ import {
 import { networkOf } from '../../parsing/index.js'
 
 /**
- * The kinds of calls:
- * - `probe`: shows whether the node works
- * - `read`: reads contents, paths or the node's state
- * - `write`: changes contents or paths
- * - `self`: changes only what belongs to the caller, for example its own session or tokens. Not for read-only tokens
- * - `local`: makes the node read or write files of its own machine, at paths that the caller names
- * - `manage`: changes the node, its cluster or the rights of people, or publishes contents
- * - `owner`: changes the settings of this node. Only for its owner, also in a browser
- * - `login`: logs in another browser, or creates an S3 key
- * - `guest`, `view`, `drop`: shows what a link is for, reads its files, or adds new ones. Only for guests with a link
+ * The kind of operation that a call performs:
+ * - `probe`: checks whether the node is working
+ * - `read`: reads files, paths or the node's state
+ * - `write`: changes files or paths
+ * - `self`: changes only the caller's own resources, such as sessions or tokens. Read-only tokens
+ *   don't have this verb
+ * - `local`: makes the node read or write files on its own machine, at paths that the caller
+ *   chooses
+ * - `manage`: changes the node, its cluster or user permissions, or publishes content
+ * - `owner`: changes the settings of this node. Only the owner has this verb, including in a
+ *   browser
+ * - `login`: logs in another browser or creates an S3 key
+ * - `guest`, `view`, `drop`: describes a link, reads its files, or uploads new files to it. Only
+ *   for guests with a link
  */
 export type Verb =
   | 'probe'
@@ -36,27 +40,33 @@ export type Verb =
   | 'drop'
 
 export interface Principal extends Folders {
-  /** For log lines and the audit log: `owner`, the name of a user, or of a token. */
+  /** Name shown in log lines and the audit log: `owner`, or the name of a user or token. */
   readonly name: string
-  /** Whose share of connections, calls and memory it uses. Undefined: that of strangers, see {@link partyOf}. */
+  /**
+   * The party that its connections, calls and memory are charged to. If undefined, it counts as a
+   * stranger; see {@link partyOf}.
+   */
   readonly party?: Party | undefined
-  /** The kinds of calls that it may make. */
+  /** The kinds of calls that the principal may make. */
   readonly verbs: ReadonlySet<Verb>
-  /** The user to whom it belongs. Undefined for the owner of the node. */
+  /** The user that the principal belongs to. Undefined for the node's owner. */
   readonly user?: string | undefined
-  /** Tells that user from a removed one with the same name. */
+  /** Id of the user, which distinguishes them from a deleted user who had the same name. */
   readonly userId?: number | undefined
-  /** The id of the token that it has shown. */
+  /** Id of the token that the principal authenticated with. */
   readonly token?: string | undefined
-  /** The id of the browser's session that it has shown. */
+  /** Id of the browser session that the principal authenticated with. */
   readonly login?: string | undefined
-  /** After this time the rights end, in milliseconds since the epoch. */
+  /** Time at which the principal's access expires, in milliseconds since the epoch. */
   readonly expiresAtMs?: number | undefined
-  /** The record from which it has its rights. Each commit checks it again. Undefined if they don't come from the cluster. */
+  /**
+   * The cluster record that grants the principal's rights, which every commit checks again.
+   * Undefined if the rights don't come from the cluster.
+   */
   readonly credential?: Credential | undefined
 }
 
-/** The paths of a call that concerns the whole node or cluster. */
+/** The path list of a call that affects the whole node or cluster. */
 export const EVERYTHING: readonly string[] = ['/']
 
 const verbs = (...more: Verb[]): ReadonlySet<Verb> => new Set<Verb>(['probe', ...more])
@@ -67,7 +77,7 @@ export const ROLE_VERBS: Readonly<Record<UserRole, ReadonlySet<Verb>>> = {
   admin: verbs('read', 'self', 'write', 'manage'),
 }
 
-/** The owner of the node: has shown its token. */
+/** The node's owner, authenticated with the node's own token. */
 export const OWNER: Principal = {
   name: 'owner',
   party: OWNER_PARTY,
@@ -75,8 +85,9 @@ export const OWNER: Principal = {
   paths: EVERYTHING,
 }
 /**
- * The owner in a browser: has a session of the web app. Web pages don't need the verb `local`, and a stolen
- * cookie must not allow it. With `login`, a stolen cookie could be exchanged for new ones.
+ * The node's owner, authenticated with a browser session. To limit the damage from a stolen cookie,
+ * this principal has neither the `local` verb, which web pages don't need, nor `login`, which would
+ * let the cookie be exchanged for new ones.
  */
 export const BROWSER: Principal = {
   name: 'browser',
@@ -84,15 +95,18 @@ export const BROWSER: Principal = {
   verbs: verbs(...ROLE_VERBS.admin, 'owner'),
   paths: EVERYTHING,
 }
-/** Has shown no token. */
+/** A caller that presented no token. */
 export const NOBODY: Principal = { name: 'nobody', verbs: verbs(), paths: [] }
-/** Has shown a token that is not valid here. */
+/** A caller that presented a token that is not valid on this node. */
 export const STRANGER: Principal = { name: 'stranger', verbs: verbs(), paths: [] }
 
-/** Anybody who reads from the IPFS gateway. */
+/** Any client that reads from the IPFS gateway. */
 export const IPFS_READER: Principal = { ...NOBODY, name: 'IPFS programs' }
 
-/** Anybody who sends an S3 request without a signature. They have no paths, and so only the rights of public buckets. */
+/**
+ * Any client that sends an unsigned S3 request. It has no paths, so it can only do what public
+ * buckets allow.
+ */
 export const ANONYMOUS_READER: Principal = {
   name: 'anonymous',
   verbs: verbs('guest', 'read'),
@@ -103,16 +117,23 @@ export const ANONYMOUS_WRITER: Principal = {
   verbs: verbs('guest', 'write'),
 }
 
-/** All who have proved nothing share one party, and each network has a part of it. */
+/**
+ * Returns the party that a principal's resource usage is charged to. All unauthenticated callers
+ * share one party, which is subdivided by network.
+ */
 export function partyOf({ party }: Principal, address: string): Party {
   return party ?? { name: 'strangers', member: `network ${networkOf(address)}`, isVisitor: true }
 }
 
-/** Names the owner of open files, locks and unfinished uploads in one word. No later principal has the same one, and each token has its own. */
+/**
+ * Returns a string without spaces that identifies a principal as the owner of open files, locks and
+ * unfinished uploads. It is never reused for a later principal, and each token has its own.
+ */
 export function identityOf({ name, userId = 0 }: Principal): string {
   return `${userId}:${name.replaceAll(' ', ':')}`
 }
 
+/** Returns whether the principal stands for an unsigned S3 request. */
 export function isAnonymous(principal: Principal): boolean {
   return principal === ANONYMOUS_READER || principal === ANONYMOUS_WRITER
 }
@@ -132,49 +153,58 @@ export function principalOfKey(
   }
 }
 
-/** Whether the principal can have any rights. All but the anonymous ones have proved who they are. */
+/**
+ * Returns whether the principal can have any rights, which means that it is either authenticated or
+ * an anonymous S3 client.
+ */
 export function isKnown(principal: Principal): boolean {
   return principal !== NOBODY && principal !== STRANGER && principal !== IPFS_READER
 }
 
-/** The most powerful role whose rights the principal has. */
+/** Returns the most powerful role whose rights the principal has. */
 export function roleOf({ verbs }: Pick<Principal, 'verbs'>): UserRole {
   if (verbs.has('manage')) return 'admin'
   return verbs.has('write') ? 'writer' : 'reader'
 }
 
-/** Whether the principal may see everything, and not only some folders. */
+/** Returns whether the principal can see the whole drive rather than only certain folders. */
 export function seesEverything({ paths }: Pick<Principal, 'paths'>): boolean {
   return paths.includes('/')
 }
 
 /** How a call uses its paths. */
 export interface PathUse {
-  /** Additional paths that a call only reads, although it changes others. An example is the source of a copy. */
+  /** Additional paths that a write call only reads, such as the source of a copy. */
   readonly sources?: readonly string[] | undefined
-  /** Whether the call changes everything below its paths, so that they must not contain a read-only folder. */
+  /**
+   * Whether the call changes everything below its paths, in which case they must not contain a
+   * read-only folder.
+   */
   readonly isRecursive?: boolean | undefined
   /**
-   * Whether the call reads only within the principal's scope. Then the principal may also ask for the folders that lead
-   * to its own.
+   * Whether the call limits its results to the principal's scope. If so, the principal may also
+   * read the ancestors of its folders.
    */
   readonly isScoped?: boolean | undefined
 }
 
 export interface Action extends PathUse {
   readonly verb: Verb
-  /** Paths of the namespace that the call reads or changes, depending on its verb. `/` if it concerns everything. */
+  /**
+   * Namespace paths that the call reads or changes, depending on its verb. `/` means that it
+   * affects everything.
+   */
   readonly paths: readonly string[]
-  /** Whether a bucket allows it to everybody. */
+  /** Whether a bucket allows this action for everyone. */
   readonly isPublic?: boolean | undefined
 }
 
 /**
- * Decides whether a principal may do something. Every call of every protocol is checked here, and
- * nowhere else.
+ * Checks whether a principal may perform an action. This is the single authorization point for
+ * every call of every protocol.
  *
- * @throws UNAUTHENTICATED when the caller must first show who it is, PERMISSION_DENIED when this
- * principal may not do it
+ * @throws UNAUTHENTICATED if the caller must authenticate first
+ * @throws PERMISSION_DENIED if the principal may not perform the action
  */
 export function authorise(principal: Principal, action: Action): void {
   const { verb, isPublic } = action
@@ -205,7 +235,10 @@ function checkInFolders(principal: Principal, { verb, paths, sources = [], isSco
   })
 }
 
-/** Refuses a change early. The commit checks each entry again, and finds the folders that contain a read-only one. */
+/**
+ * Rejects a change to a read-only folder early. The commit checks each entry again, which also
+ * catches folders that contain a read-only folder.
+ */
 function checkWritable(principal: Principal, { paths, isRecursive }: Action): void {
   const writable = new WriteScope(principal)
   const refusal = (message: string) =>
@@ -221,7 +254,10 @@ function checkWritable(principal: Principal, { paths, isRecursive }: Action): vo
   }
 }
 
-/** Who the commands of this action name as their caller. */
+/**
+ * Returns the caller to record in the commands of this action, or undefined if the principal has no
+ * cluster credential.
+ */
 export function callerOf(
   { credential }: Principal,
   { verb, isPublic = false }: Action,
@@ -230,17 +266,23 @@ export function callerOf(
   return credential && { needs, skipsPathCheck: isPublic, ...credential }
 }
 
-/** Whether a path is one of the principal's folders, or below it. */
+/** Returns whether a path is one of the principal's folders or lies inside one. */
 export function mayUse({ paths }: Pick<Principal, 'paths'>, path: string): boolean {
   return isInScope(paths, path)
 }
 
-/** Returns the paths that a principal may change. It has none without the verb `write`. */
+/**
+ * Returns the paths that a principal may change. The scope is empty if the principal doesn't have
+ * the `write` verb.
+ */
 export function writeScopeOf(principal: Principal): WriteScope {
   return new WriteScope(principal.verbs.has('write') ? principal : { paths: [] })
 }
 
-/** Like {@link mayUse}, and true for the folders that lead to those of the principal. */
+/**
+ * Returns whether a path is visible to the principal: either {@link mayUse} allows it, or it is an
+ * ancestor of one of the principal's folders.
+ */
 export function canSee({ paths }: Pick<Principal, 'paths'>, path: string): boolean {
   return leadsToScope(paths, path)
 }

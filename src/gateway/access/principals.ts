@@ -1,6 +1,6 @@
 /**
- * The principals of users and tokens. When the rights of one change, its principal is replaced, and calls that run
- * with the old one are ended.
+ * Resolves users and tokens to principals. When the rights of a user or token change, its principal
+ * is replaced and the calls running under the old principal are aborted.
  */
 import { randomBytes, timingSafeEqual } from 'node:crypto'
 import { DpsError, type WallClock } from '../../base/index.js'
@@ -25,13 +25,13 @@ import {
   writeScopeOf,
 } from './principal.js'
 
-/** Users and tokens, as the node knows them now. */
+/** This node's current view of users and tokens. */
 export type AccessRecords = Pick<AccessDirectory, 'user' | 'token' | 'onChange' | 'hasEnded'>
 
 export interface PrincipalsComponents {
   records: AccessRecords
   clock: WallClock
-  /** Called whenever the token of a device is shown, by whichever protocol. */
+  /** Called whenever a device presents its token, over any protocol. */
   onDevice?(id: string): void
 }
 
@@ -40,14 +40,18 @@ const ID_BYTES = 5
 
 interface Known {
   principal: Principal
-  /** Its rights, for comparisons. */
+  /** The principal's rights, serialized for comparison. */
   text: string
   session: ActiveSession | undefined
 }
 
+/**
+ * Caches the principals of users, sessions, tokens and links, and notifies listeners when their
+ * rights change.
+ */
 export class Principals {
   readonly #components: PrincipalsComponents
-  /** By `user <name>`, `login <id>`, `token <id>` and `locked <id>`. */
+  /** Cached principals, keyed by `user <name>`, `login <id>`, `token <id>` or `locked <id>`. */
   readonly #known = new Map<string, Known>()
   readonly #endedListeners = new Set<(principals: ReadonlySet<Principal>) => void>()
 
@@ -57,9 +61,10 @@ export class Principals {
   }
 
   /**
-   * The principal of a user who sends the password with each request.
+   * Returns the principal of a user who sends the password with each request, or undefined if the
+   * user no longer exists or the password has changed.
    *
-   * @param passwordIndex the user's `passwordIndex` at the login
+   * @param passwordIndex the user's `passwordIndex` at the time the password was verified
    */
   ofUser(name: string, passwordIndex: number): Principal | undefined {
     const user = this.#components.records.user(name)
@@ -67,7 +72,10 @@ export class Principals {
     return this.#remember(`user ${name}`, principalOf(user))
   }
 
-  /** Each session has its own principal, so that its calls can end with it. */
+  /**
+   * Returns the principal of a browser session. Each session has its own, so that revoking a
+   * session aborts only its calls.
+   */
   ofSession(session: ActiveSession): Principal | undefined {
     const principal = this.#inSession(session)
     return principal && this.#remember(`login ${session.id}`, principal, session)
@@ -79,7 +87,12 @@ export class Principals {
     return user && { ...principalOf(user), login }
   }
 
-  /** @param text a token as {@link newToken} creates it */
+  /**
+   * Returns the principal of an API token, or undefined if the token is invalid or belongs to a
+   * link or an invitation.
+   *
+   * @param text a token in the format that {@link newToken} creates
+   */
   ofToken(text: string): Principal | undefined {
     const token = tokenWithSecret(this.#components.records, text)
     if (token === undefined || token.share !== undefined || token.device === 'invited')
@@ -90,11 +103,11 @@ export class Principals {
   }
 
   /**
-   * A guest with a link.
+   * Returns the principal of a guest who uses a link, or undefined if the link is not valid.
    *
-   * @param text its secret, which is no token of the API
-   * @param isOpen whether the guest has entered the password of the link, if it has one. Otherwise the guest only
-   * learns that it needs one
+   * @param text the link's secret, which is not an API token
+   * @param isOpen returns whether the guest has entered the link's password, if it has one. If not,
+   *   the guest can only find out that a password is required
    */
   ofLink(text: string, isOpen: (link: AccessToken) => boolean): Principal | undefined {
     const link = tokenWithSecret(this.#components.records, text)
@@ -104,12 +117,15 @@ export class Principals {
     return this.#remember(`locked ${link!.id}`, locked(principal))
   }
 
-  /** The listener gets principals whose rights have ended or changed. */
+  /** Registers a listener that receives the principals whose rights were revoked or changed. */
   onEnded(listener: (principals: ReadonlySet<Principal>) => void): void {
     this.#endedListeners.add(listener)
   }
 
-  /** Ends the running calls of everybody who has logged in. Tokens and links are not concerned. */
+  /**
+   * Aborts the running calls of all logged-in users and browser sessions. Tokens and links are not
+   * affected.
+   */
   endLogins(): void {
     const users = [...this.#known].filter(([key]) => /^(user|login) /.test(key))
     this.#end(new Set(users.map(([, { principal }]) => principal)))
@@ -119,11 +135,11 @@ export class Principals {
     const principal = this.#holderOf(token)
     if (principal === undefined || share === undefined) return principal
     if (this.#components.records.hasEnded(principal.credential!)) return undefined
-    // The user may have lost the right to change this folder since.
+    // The link's creator may since have lost write access to this folder.
     if (share === 'drop' && !writeScopeOf(principal).has(token.paths[0]!)) return undefined
     const verbs = new Set<Verb>(['probe', 'guest', share])
     const name = `link ${token.id}`
-    // Not the share of the person who has made the link, which the guests could use up.
+    // Guests get their own party, so that they can't use up the resources of the link's creator.
     const party = { name: `guests of ${principal.party!.name}`, member: name, isVisitor: true }
     return { ...principal, name, verbs, party }
   }
@@ -146,18 +162,24 @@ export class Principals {
     return { ...principalOf(user), ...rights, name: `${name} (token ${id})`, ...rest }
   }
 
-  /** The id of the token's oldest ancestor, or its own. Undefined if an ancestor was removed. */
+  /**
+   * Returns the id of the root of the token's parent chain, which may be the token itself. Returns
+   * undefined if an ancestor was revoked.
+   */
   #firstOf(token: AccessToken): string | undefined {
     let at: AccessToken | undefined = token
     while (at !== undefined && at.parent !== '') at = this.#components.records.token(at.parent)
     return at?.id
   }
 
-  /** Keeps the former object while the rights are equal, because running calls are ended by it. */
+  /**
+   * Caches a principal. While the rights are unchanged it returns the existing object, because
+   * running calls are aborted by object identity.
+   */
   #remember(key: string, principal: Principal, session?: ActiveSession): Principal {
     const text = textOf(principal)
     const known = this.#known.get(key)
-    // A session that has outlived a new password needs the new credential.
+    // A session that survives a password change needs the new credential.
     if (known?.text === text)
       return session ? Object.assign(known.principal, principal) : known.principal
     this.#known.set(key, { principal, text, session })
@@ -165,7 +187,10 @@ export class Principals {
     return principal
   }
 
-  /** Ends the principals whose rights have changed. Runs by itself after changes of the records. */
+  /**
+   * Revokes the cached principals whose rights have changed. Runs automatically whenever users or
+   * tokens change.
+   */
   check(): void {
     const ended = new Set<Principal>()
     for (const [key, { principal, text, session }] of this.#known) {
@@ -195,7 +220,10 @@ export class Principals {
   }
 }
 
-/** The record that a secret belongs to. It may have expired, or be a link or an invitation. */
+/**
+ * Looks up the token record that a secret belongs to. The record may be expired, or may be a link
+ * or an invitation.
+ */
 export function tokenWithSecret(
   records: Pick<AccessRecords, 'token'>,
   text: string,
@@ -207,7 +235,7 @@ export function tokenWithSecret(
   return isRight ? token : undefined
 }
 
-/** A guest who has not entered the password of the link. */
+/** Returns the restricted principal of a guest who has not entered the link's password. */
 function locked(principal: Principal): Principal {
   return { ...principal, paths: [], readOnlyPaths: [], verbs: new Set<Verb>(['probe', 'guest']) }
 }
@@ -228,7 +256,7 @@ function principalOf(user: User): Principal {
 }
 
 function textOf({ verbs, credential, ...principal }: Principal): string {
-  // The list of logins decides whether a new password ends a session.
+  // For sessions, the cluster's session list decides whether a password change revokes them.
   const version = principal.login === undefined ? credential?.version : undefined
   return JSON.stringify({ ...principal, version, verbs: [...verbs] })
 }
@@ -237,7 +265,7 @@ function textOf({ verbs, credential, ...principal }: Principal): string {
 function tokenRights(token: AccessToken, user: User | undefined) {
   const { role, ...folders } = limitedBy(token, user)
   const verbs = new Set(ROLE_VERBS[role])
-  // A read-only token changes nothing, not even what a reader may change in person.
+  // A read-only token can't change anything, not even what a logged-in reader can.
   if (role === 'reader') verbs.delete('self')
   return { verbs, ...folders }
 }
@@ -246,17 +274,22 @@ export interface NewToken {
   id: string
   secret: Uint8Array
   secretHash: Uint8Array
-  /** What clients send. It is not stored anywhere. */
+  /** The full token that clients send. It is never stored. */
   text: string
 }
 
+/** Generates a token with a random id and a 256-bit secret. */
 export function newToken(): NewToken {
   const id = randomBytes(ID_BYTES).toString('hex')
   const secret = randomBytes(32)
   return { id, secret, ...tokenFrom(id, secret) }
 }
 
-/** @throws PERMISSION_DENIED unless the principal has all these rights itself */
+/**
+ * Checks that a principal has all the rights that it wants to grant to others.
+ *
+ * @throws PERMISSION_DENIED if it doesn't have the role or can't access one of the paths
+ */
 export function checkMayGive(
   principal: Principal,
   { role, paths }: { role: UserRole; paths: readonly string[] },

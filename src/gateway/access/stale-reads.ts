@@ -1,6 +1,7 @@
 /**
- * Decides who may read from a node without a quorum. Such a node can't hear that a token, a link or a user was removed.
- * So after some time it serves only its owner, whose rights don't come from the cluster.
+ * Decides who may read from a node that has no quorum. Such a node can't learn that a token, link
+ * or user was removed, so after a while it serves only its owner, whose rights don't come from the
+ * cluster.
  */
 import { type AbortOptions, DpsError, delay } from '../../base/index.js'
 import type { QuorumContact } from '../../metadata/index.js'
@@ -9,19 +10,28 @@ import { BROWSER, isKnown, OWNER, type Principal } from './principal.js'
 export type QuorumFacts = Pick<QuorumContact, 'currentAtMs' | 'ageMs' | 'confirm'>
 
 export interface StaleReadLimits {
-  /** Milliseconds after the last contact with a quorum in which users, tokens and S3 keys are served. */
+  /**
+   * How long users, tokens and S3 keys are served after the last contact with a quorum, in
+   * milliseconds.
+   */
   usersMs: number
-  /** The same for guests with a link. */
+  /**
+   * How long guests with a link are served after the last contact with a quorum, in milliseconds.
+   */
   guestsMs: number
 }
 
-/** Callers that are not known cause at most one question to the quorum in this time. */
+/** Minimum interval between quorum checks triggered by unauthenticated callers. */
 const STRANGERS_EVERY_MS = 200
 
+/**
+ * Limits how long access rights are trusted after the last contact with a quorum, and reconfirms
+ * them on demand.
+ */
 export class StaleReads {
   readonly #contact: QuorumFacts
   readonly #limits: StaleReadLimits
-  /** The question for strangers that has not been sent yet. */
+  /** The pending quorum check that unauthenticated callers share, until it is sent. */
   #next: Promise<void> | undefined
 
   constructor(contact: QuorumFacts, limits: StaleReadLimits) {
@@ -29,12 +39,15 @@ export class StaleReads {
     this.#limits = limits
   }
 
-  /** Changes after this time may be missing in a stale answer. Milliseconds since the epoch. */
+  /** Time after which changes may be missing from a stale read, in milliseconds since the epoch. */
   get sinceMs(): number {
     return this.#contact.currentAtMs
   }
 
-  /** Whether the rights of the principal are too old to be used without {@link confirm}. */
+  /**
+   * Returns whether the principal's rights are too stale to use without calling {@link confirm}
+   * first.
+   */
   isOverdue(principal: Principal): boolean {
     if (principal === OWNER || principal.name === BROWSER.name || !isKnown(principal)) return false
     const { usersMs, guestsMs } = this.#limits
@@ -42,7 +55,11 @@ export class StaleReads {
     return this.#contact.ageMs >= limitMs
   }
 
-  /** Resolves when this node knows the current users, tokens and links. @throws UNAVAILABLE without a quorum */
+  /**
+   * Contacts a quorum and resolves once this node's users, tokens and links are up to date.
+   *
+   * @throws UNAVAILABLE if there is no quorum
+   */
   async confirm(options: AbortOptions = {}): Promise<void> {
     if (await this.#contact.confirm(options)) return
     const what = 'this node is cut off from its cluster, so it cannot check your access'
@@ -51,7 +68,10 @@ export class StaleReads {
     })
   }
 
-  /** Like {@link confirm}, for callers that anybody can be. They wait a moment and share one question. */
+  /**
+   * Runs {@link confirm} for an unauthenticated caller. These callers wait briefly and share a
+   * single quorum check.
+   */
   confirmForStranger(): Promise<void> {
     this.#next ??= delay(STRANGERS_EVERY_MS).then(() => {
       this.#next = undefined

@@ -1,12 +1,13 @@
 /**
- * Checks the answer of a browser with `@simplewebauthn/server`. That library is large, so the build writes this file to
- * `dist/webauthn.cjs`, which is read at the first login with a passkey.
+ * Verifies WebAuthn assertions with `@simplewebauthn/server`. Because that library is large, the
+ * build bundles this file separately as `dist/webauthn.cjs`, which is loaded at the first passkey
+ * login.
  */
 import type { KeyObject } from 'node:crypto'
 import { verifyAuthenticationResponse } from '@simplewebauthn/server'
 import { decodeClientDataJSON, isoCBOR } from '@simplewebauthn/server/helpers'
 
-/** The signed answer of a browser to a challenge. The fields are encoded as base64url. */
+/** A browser's signed response to a challenge. All fields are base64url-encoded. */
 export interface PasskeyProof {
   id: string
   clientData: string
@@ -15,8 +16,9 @@ export interface PasskeyProof {
 }
 
 /**
- * Returns the challenge that the passkey has signed for this host, after the person has touched the device and proved to
- * it who they are. Undefined if the proof isn't that (WebAuthn Level 2, 7.2).
+ * Verifies a passkey assertion for this host and returns the challenge that was signed. The
+ * assertion must show both user presence and user verification (WebAuthn Level 2, 7.2). Returns
+ * undefined if it is not valid.
  */
 export async function signedChallenge(
   { id, clientData, authenticatorData, signature }: PasskeyProof,
@@ -34,10 +36,11 @@ export async function signedChallenge(
         response: { clientDataJSON: clientData, authenticatorData, signature },
         clientExtensionResults: {},
       },
-      // Passkeys that are copied between a person's devices don't count their uses.
+      // Passkeys that are synced between devices don't maintain a signature counter.
       credential: { id, publicKey, counter: 0 },
       expectedChallenge: challenge,
-      // Browsers allow passkeys without TLS only for `localhost`. Behind a proxy, the node may not know which it is.
+      // Accept both schemes, because behind a proxy the node may not know which one was used.
+      // Browsers allow passkeys without TLS only on `localhost`.
       expectedOrigin: [`https://${host}`, `http://${host}`],
       expectedRPID: new URL(`https://${host}`).hostname,
       requireUserVerification: true,
@@ -48,7 +51,10 @@ export async function signedChallenge(
   }
 }
 
-/** Labels and values of RFC 9053, 7 and RFC 8230, 4. Label 1 is the type, and 3 the algorithm: RS256, ES256 or EdDSA. */
+/**
+ * Converts a public key to a COSE key (RFC 9053, 7 and RFC 8230, 4). Label 1 is the key type, and
+ * label 3 is the algorithm: RS256, ES256 or EdDSA.
+ */
 function coseKeyOf(key: KeyObject): Map<number, number | Uint8Array> {
   const { kty, n, e, x, y } = key.export({ format: 'jwk' })
   const bytes = (text = '') => new Uint8Array(Buffer.from(text, 'base64url'))

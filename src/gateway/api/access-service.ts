@@ -1,4 +1,4 @@
-/** The API methods that log browsers in, and manage people and tokens. */
+/** API methods for browser logins and for managing users and tokens. */
 
 import { type AbortOptions, type Clock, DpsError, systemClock } from '../../base/index.js'
 import type { AccessService, DriveAddress, Init, Role, Token } from '../../contract/index.js'
@@ -31,17 +31,29 @@ export interface AccessServiceComponents extends AccountMethodsComponents {
   audit?: Pick<AuditLog, 'list'>
 }
 
-/** The addresses that the node tells its clients. Its ports are known only after the start. */
+/**
+ * Provides the addresses that the node reports to clients. They are functions because the ports are
+ * known only after startup.
+ */
 export interface NodeAddresses {
   web(): string
   s3(): string
-  /** The names of this machine for which a new certificate authority should be able to sign. */
+  /**
+   * Returns the host names of this machine that a new certificate authority should be allowed to
+   * sign for.
+   */
   authorityHosts(): string[]
-  /** Undefined if other machines can't connect. */
+  /**
+   * Returns the address at which other machines can reach the drive, or undefined if they can't
+   * connect.
+   */
   remote(): DriveAddress | undefined
   setLan(isOn: boolean, options: AbortOptions): Promise<void>
 }
 
+/**
+ * Implements the `AccessService`: browser logins, accounts, users, tokens, links and the audit log.
+ */
 export function accessService(
   { sessions, people, limits, namespace, audit, clock = systemClock }: AccessServiceComponents,
   { web, remote, setLan }: NodeAddresses,
@@ -80,11 +92,11 @@ export function accessService(
       verb: 'manage',
       async run(_, { options }) {
         const users = []
-        // Reading the users has brought this node up to date.
+        // Listing the users brings this node up to date, so the folder lookups can be stale reads.
         const known = { ...options, stale: true }
         for (const user of await people.users(options)) {
           const { missing, blocked } = await surveyFolders(namespace, user.paths, known).catch(
-            // One path that no folder can have must not hide all users.
+            // One invalid path must not make the whole listing fail.
             () => ({ missing: [], blocked: [] }),
           )
           users.push({ ...userToWire(user), missingPaths: [...missing, ...blocked] })
@@ -110,7 +122,7 @@ export function accessService(
             keptLogin: call.principal.login,
           }),
         }
-        // Admins can change their own rights, and must get the password that the node has chosen.
+        // Admins can change their own rights, and must still receive the generated password.
         call.outlivesRights = true
         await people.change(change, options)
         const isSelf = name === call.principal.user
@@ -135,13 +147,13 @@ export function accessService(
       async run({ name }, call) {
         call.outlivesRights = true
         await people.change({ type: 'removeUser', name }, call.options)
-        // They no longer work, but would still be listed and counted.
+        // The user's tokens no longer work, but would still be listed and counted.
         await endTokensOf(name, people, call)
         return {}
       },
     },
     listTokens: {
-      // Everybody has their own tokens. The methods limit them to those of the caller.
+      // Every user may have tokens. These methods only expose the caller's own.
       verb: 'read',
       paths: noPaths,
       size: LISTING_SIZE,
@@ -171,7 +183,7 @@ export function accessService(
         checkMayGive(principal, rights)
         if (share === 'drop') authorise(principal, { verb: 'write', paths })
         await checkCount(principal, people, options)
-        // A token may also be for one file.
+        // A token's path may also be a single file.
         const writable = writeScopeOf(principal)
         const creatable = share === undefined ? paths.filter((path) => writable.has(path)) : []
         const { missing } = await surveyFolders(namespace, creatable, options)
@@ -221,7 +233,7 @@ export function accessService(
             hint: 'list the links with: dps-node share ls',
           })
         }
-        // A token can't prolong or open a link to what it may not use itself.
+        // A token must not extend or unlock a link to paths that the token itself can't access.
         checkMayGive(principal, {
           role: roleFor(share ?? link.share, { readOnly: false, role: '' }, principal),
           paths: link.paths,
@@ -257,7 +269,7 @@ export function accessService(
             hint: 'list the tokens with: dps-node token ls',
           })
         }
-        // Those beyond the limit of a command don't work either without their ancestor.
+        // Descendants beyond the per-command limit also stop working once their ancestor is gone.
         const ids = withDescendants(id, tokens).slice(0, TOKENS_REMOVED_MAX)
         call.outlivesRights = true
         await people.change({ type: 'removeTokens', ids }, call.options)
@@ -293,10 +305,17 @@ export function accessService(
   }
 }
 
-/** Of the tokens of the cluster, which everybody can create. */
+/**
+ * Maximum number of tokens and links per user. Every user can create them, and they are stored in
+ * the cluster state.
+ */
 const TOKENS_OF_USER_MAX = 1000
 
-/** @throws RESOURCE_EXHAUSTED if the user has too many tokens. The owner of the node has no limit */
+/**
+ * Checks that the caller may create another token or link. The node's owner has no limit.
+ *
+ * @throws RESOURCE_EXHAUSTED if the user has too many tokens
+ */
 export async function checkCount(
   { user = '', token }: Principal,
   people: Pick<PeopleControl, 'tokens'>,
@@ -310,14 +329,20 @@ export async function checkCount(
   })
 }
 
-/** A token can't create one that is valid for longer. 0: for ever. */
+/**
+ * Returns the lifetime of a new token in milliseconds, capped so that it doesn't outlive the token
+ * that creates it. 0 means no expiry.
+ */
 export function lifetimeFor({ expiresAtMs }: Principal, wantedMs: number, clock: Clock): number {
   if (expiresAtMs === undefined) return wantedMs
   const leftMs = Math.max(1, expiresAtMs - clock.now())
   return wantedMs === 0 ? leftMs : Math.min(wantedMs, leftMs)
 }
 
-/** Guests who add files need the rights of a writer. */
+/**
+ * Returns the role of a new token or link. An upload link needs the writer role, because its guests
+ * add files.
+ */
 function roleFor(
   share: ShareKind | undefined,
   { readOnly, role }: { readOnly: boolean; role: Role },
@@ -333,7 +358,10 @@ function userToWire(user: User) {
   return { name, ...rightsOfUser(user), hasPassword: password !== undefined, createdAtMs }
 }
 
-/** Returns whether a link doesn't work now, because its folder is gone, or guests can no longer add files to it. */
+/**
+ * Returns whether a link has stopped working, because its folder is gone or guests can no longer
+ * upload to it.
+ */
 function isBrokenLink(token: AccessToken, people: Pick<PeopleControl, 'user' | 'hasEnded'>) {
   const { id, share, paths } = token
   if (share === undefined) return false

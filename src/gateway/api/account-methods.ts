@@ -1,4 +1,4 @@
-/** The API methods with which people manage their own password, passkeys and logins. */
+/** API methods with which users manage their own password, passkeys and sessions. */
 
 import { DpsError } from '../../base/index.js'
 import type { AccessService } from '../../contract/index.js'
@@ -21,12 +21,18 @@ export interface AccountMethodsComponents {
 
 type AccountMethod = 'showAccount' | 'changePassword' | 'addPasskey' | 'removePasskey' | 'endLogin'
 
+/** Implements the `AccessService` methods that act on the caller's own account. */
 export function accountMethods({
   sessions,
   people,
   limits,
 }: AccountMethodsComponents): Pick<ServiceMethods<typeof AccessService>, AccountMethod> {
-  /** Undefined for the owner. @throws PERMISSION_DENIED for a token, which could get all rights of its user here */
+  /**
+   * Returns the calling user, or undefined for the node's owner.
+   *
+   * @throws PERMISSION_DENIED if the caller is a token, which could otherwise gain all the rights
+   *   of its user
+   */
   const personOf = async ({ principal, options }: ApiCall): Promise<User | undefined> => {
     if (principal.token !== undefined) {
       throw new DpsError('PERMISSION_DENIED', 'a token has no password, passkeys or logins', {
@@ -71,7 +77,8 @@ export function accountMethods({
       size: SCRYPT_SIZE,
       async run({ oldPassword, newPassword, endTokens }, call) {
         const { name, password: old } = await userOf(call)
-        // All logins of the user share one limit, which the guesses of strangers don't use up.
+        // All of the user's sessions share one rate limit, which strangers can't exhaust by
+        // guessing.
         const attempt = limits.attempt(name, call.from, 'logged-in')
         if (!(await isPassword(oldPassword, old, attempt))) {
           throw new DpsError('PERMISSION_DENIED', 'the old password is wrong', {

@@ -1,4 +1,4 @@
-/** One call of a client, whatever its protocol. */
+/** A single client call, independent of the protocol that carried it. */
 
 import { Deadline, DpsError, type Party } from '../../base/index.js'
 import type { Actor, CallerOptions, Scope } from '../../metadata/index.js'
@@ -23,11 +23,13 @@ import {
 import { type AwaitedClient, CallMemory, MemoryBudget } from '../limits/budget.js'
 
 /**
- * How the audit log treats a call, if not as usual.
+ * Special handling of a call in the audit log:
  *
- * - `continued`: it continues another call, which is in the log: that one has opened the file, or begun the upload
- * - `private`: it concerns nobody but the caller. Admins read the log
- * - `stepwise`: it changes many entries one after another, so each of its errors may follow changes
+ * - `continued`: the call continues one that is already logged, such as the call that opened the
+ *   file or started the upload
+ * - `private`: the call concerns only the caller, and admins can read the log
+ * - `stepwise`: the call changes many entries one at a time, so it may have made changes even if it
+ *   fails
  */
 export type AuditKind = 'continued' | 'private' | 'stepwise'
 
@@ -35,58 +37,87 @@ export interface ApiCallInit {
   /** Name for metrics and log lines, for example `NodeService/Status` or `Http/get`. */
   name: string
   verb: Verb
-  /** Empty if they are known only after the request was decoded. @default the call concerns everything */
+  /**
+   * Paths that the call accesses. Empty if they are not known until the request is decoded.
+   *
+   * @default the call affects everything
+   */
   paths?: readonly string[] | undefined
-  /** Returns who makes the call. Throws when the caller is refused whatever it asks for. */
+  /** Authenticates the caller. Throws if the caller must be rejected regardless of the request. */
   authenticate(): Principal | Promise<Principal>
   /** The connection on which the call arrived. */
   connection: object
-  /** Without it, a client that stalls keeps its memory. */
+  /**
+   * Handle for disconnecting the client if it stalls. Without it, a stalled client keeps its
+   * memory.
+   */
   client?: AwaitedClient | undefined
-  /** Bytes of the request that are in memory, or may arrive before the handler asks for them. @default 0 */
+  /**
+   * Number of request bytes that are already in memory, or that may arrive before the handler reads
+   * them.
+   *
+   * @default 0
+   */
   arrivingBytes?: number | undefined
   /**
-   * `always`: the call is never refused, because it costs nothing or its protocol has waited for room.
-   * `twice`: also as a stranger's call while it is authenticated, because its client decides how long that takes.
+   * How the call goes through admission control:
+   * - `once`: it is admitted after authentication
+   * - `twice`: it is also admitted as a stranger's call during authentication, because the client
+   *   controls how long that takes
+   * - `always`: it is never rejected, because it costs nothing or its protocol has already waited
+   *   for capacity
+   *
    * @default 'once'
    */
   admission?: 'once' | 'twice' | 'always' | undefined
   /** The network address of the sender. */
   from: string
-  /** Whether the call certainly changes nothing, although its verb allows it. @default false */
+  /**
+   * Whether the call is guaranteed to change nothing, even though its verb allows changes.
+   *
+   * @default false
+   */
   isSafe?: boolean | undefined
   audit?: AuditKind | undefined
   /**
-   * Set if the client accepts an answer from this node's replica while there is no quorum. Tells the client that changes
-   * after `sinceMs` (since the epoch) may be missing. Ignored for calls that may change something.
+   * Tells the client that the response may be missing changes made after `sinceMs` (milliseconds
+   * since the epoch). Set only if the client accepts a stale read from this node's replica while
+   * there is no quorum. Ignored for calls that may change something.
    */
   reportStale?: ((sinceMs: number) => void) | undefined
-  /** As the client sent them. Invalid ones are replaced. */
+  /** The request id as the client sent it. An invalid id is replaced with a new one. */
   requestId: unknown
-  /** Header of W3C Trace Context. */
+  /** The W3C Trace Context header as the client sent it. */
   traceparent: unknown
-  /** The call fails after this time. Absent: it may take any time. */
+  /** Timeout of the call in milliseconds, or undefined for no timeout. */
   timeoutMs: number | undefined
 }
 
-/** Passed to the services behind the API. */
+/** Per-call options that are passed to the services behind the API. */
 export interface ServiceOptions extends CallerOptions {
   /** Aborts when the client disconnects or cancels, the deadline passes, or the node stops. */
   readonly signal: AbortSignal
   readonly requestId: string
   readonly traceId: string
-  /** Allows stale reads of the metadata. Set by the runner. */
+  /**
+   * Callback that reports a stale read of the metadata. The runner sets it if stale reads are
+   * allowed.
+   */
   onStale?: () => void
-  /** The caller, for commands that the audit log of the cluster records. */
+  /** Returns the caller's identity, for commands that are recorded in the cluster's audit log. */
   actor(): Actor
 }
 
-/** The verbs of calls that change no files. */
+/** The verbs of calls that don't change any files. */
 const READING: ReadonlySet<Verb> = new Set(['read', 'guest', 'view'])
 
-/** Belongs to no budget of a server. */
+/**
+ * Placeholder memory account for calls that have not been admitted. It is not part of any server's
+ * budget.
+ */
 const UNCOUNTED = new CallMemory(new MemoryBudget(), { name: '' })
 
+/** The state of one call: its caller, paths, deadline, cancellation signal and memory account. */
 export class ApiCall {
   readonly name: string
   readonly verb: Verb
@@ -97,31 +128,48 @@ export class ApiCall {
   readonly from: string
   readonly isSafe: boolean
   readonly audit: AuditKind | undefined
-  /** Undefined if the call must not get a stale answer. */
+  /** Reports a stale read to the client. Undefined if the call must not be served stale data. */
   readonly reportStale: ApiCallInit['reportStale']
-  /** For the audit log: the name of a changed user, node or other thing without a path. Must not contain secrets. */
+  /**
+   * Name of the user, node or other pathless resource that the call changes, for the audit log.
+   * Must not contain secrets.
+   */
   subject = ''
-  /** Set when the call has proposed a command for the audit log of the cluster. Its entries there have this id. */
+  /**
+   * Id of the call's entries in the cluster's audit log. Set once the call has proposed an audited
+   * command.
+   */
   auditId: string | undefined
   readonly options: ServiceOptions
-  /** On the clock of `performance.now()`. */
+  /** Start time of the call, from `performance.now()`. */
   readonly startedMs: number = performance.now()
   readonly authenticate: () => Principal | Promise<Principal>
-  /** Undefined if the call may take any time. The runner clears it. */
+  /**
+   * The call's deadline, or undefined if it has none. The runner clears it when the call finishes.
+   */
   deadline: Deadline | undefined
-  /** `NOBODY` until the call runs. */
+  /** The authenticated caller. It is `NOBODY` until the call runs. */
   principal: Principal = NOBODY
-  /** Set by the runner. The protocol calls `endAnswer`. */
+  /**
+   * The call's memory account, set by the runner. The protocol calls its `endAnswer` method once
+   * the response is sent.
+   */
   memory = UNCOUNTED
   /** Called by {@link cancel}. Set by the runner. */
   onCancel: ((reason: DpsError) => void) | undefined
-  /** The span of the client that contains this call, if it has said so. */
+  /** Id of the client's parent span, if the client sent one. */
   readonly callersSpan: string | undefined
-  /** Set by a call that may end the rights of its own caller, and must still answer. */
+  /**
+   * Set by a call that may revoke its own caller's rights, so that it is not aborted before it can
+   * respond.
+   */
   outlivesRights = false
-  /** Set by the runner. A call that is over can't be cancelled. */
+  /** Whether the call has finished, after which it can't be cancelled. Set by the runner. */
   isOver = false
-  /** Returns the error as the caller should get it. Set by the runner, for protocols that send errors themselves. */
+  /**
+   * Converts an error into the form that the caller should see. Set by the runner, for protocols
+   * that send errors themselves.
+   */
   explain: (thrown: unknown) => unknown = asItIs
   readonly #controller = new AbortController()
   readonly #timeoutMs: number | undefined
@@ -156,7 +204,7 @@ export class ApiCall {
 
   #actor(): Actor {
     const { principal, from } = this
-    // Not the id of the request, which the caller chooses.
+    // Don't use the request id, because the caller controls it.
     this.auditId ??= newRequestId()
     return {
       who: principal.name,
@@ -172,23 +220,26 @@ export class ApiCall {
     return sources === undefined ? this.#paths : [...sources, ...this.#paths]
   }
 
-  /** The folders within which this call must read. Undefined if the caller may see everything. */
+  /** The folders that this call may read, or undefined if the caller can see everything. */
   get scope(): Scope | undefined {
     return seesEverything(this.principal) ? undefined : this.principal.paths
   }
 
-  /** Whose share of the memory a long upload uses. Undefined for the owner of the node. */
+  /** The party that a long upload's memory is charged to. Undefined for the node's owner. */
   get limitedParty(): Party | undefined {
     return this.options.caller && this.memory.party
   }
 
+  /** Whether the call is allowed because a bucket makes its paths public. */
   get isPublic(): boolean {
     return this.#isPublic
   }
 
   /**
-   * Adds the paths that the call reads or changes, when they are known only after the request was
-   * decoded. @throws like {@link authorise}
+   * Sets the paths that the call reads or changes, and authorizes them. Use this if the paths are
+   * not known until the request is decoded.
+   *
+   * @throws the same errors as {@link authorise}
    */
   usePaths(paths: readonly string[], use: PathUse = {}): void {
     this.#paths = paths
@@ -197,14 +248,22 @@ export class ApiCall {
     this.authorise()
   }
 
-  /** Like {@link usePaths}, for paths at which a bucket allows this call to everybody. */
+  /**
+   * Sets the call's paths like {@link usePaths}, for paths on which a bucket allows this call for
+   * everyone.
+   */
   usePublicPaths(paths: readonly string[]): void {
     this.#paths = paths
     this.#isPublic = true
     this.authorise()
   }
 
-  /** Checks the rights of the principal, and has each command of the call check them again. @throws like {@link authorise} */
+  /**
+   * Checks the principal's rights, and records the caller so that each of the call's commands
+   * checks them again.
+   *
+   * @throws the same errors as {@link authorise}
+   */
   authorise(): void {
     const action = { ...this.#use, verb: this.verb, paths: this.#paths, isPublic: this.#isPublic }
     authorise(this.principal, action)
@@ -212,14 +271,19 @@ export class ApiCall {
     if (caller !== undefined) this.options.caller = caller
   }
 
-  /** Ends the call with `reason`. Its handler learns it from the signal. */
+  /** Cancels the call with `reason`, which aborts the signal passed to its handler. */
   cancel(reason: DpsError): void {
     if (this.isOver || this.#controller.signal.aborted) return
     this.onCancel?.(reason)
     this.#controller.abort(reason)
   }
 
-  /** Cancels the call after its timeout, or when its rights end. @param rightsMs for how long they last */
+  /**
+   * Starts a timer that cancels the call when it times out or the caller's rights expire, whichever
+   * comes first.
+   *
+   * @param rightsMs time until the caller's rights expire, in milliseconds
+   */
   beginDeadline(rightsMs: number, fromMs = this.startedMs): void {
     this.#rightsEndMs = performance.now() + rightsMs
     const leftMs = fromMs + (this.#timeoutMs ?? Infinity) - performance.now()
@@ -232,7 +296,7 @@ export class ApiCall {
     this.deadline.onPassed((reason) => this.cancel(reason as DpsError))
   }
 
-  /** Lets the timeout begin again, because more of the request has arrived. */
+  /** Restarts the call's timeout. Call this when more of the request has arrived. */
   renewDeadline(): void {
     if (this.deadline === undefined || this.isOver) return
     this.deadline.clear()

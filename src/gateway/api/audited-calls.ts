@@ -1,4 +1,4 @@
-/** Decides which calls the audit log contains. */
+/** Decides which calls are recorded in the audit log. */
 import type { DpsError, ErrorCode } from '../../base/index.js'
 import { EVERYTHING, isAnonymous, type Verb } from '../access/principal.js'
 import type { AuditedCall, AuditLog } from '../audit/audit-log.js'
@@ -20,7 +20,10 @@ const REFUSALS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'PERMISSION_DENIED',
 ])
 
-/** Refusals that are part of ordinary work, such as a full quota or a conflict. After other errors, the change may have happened. */
+/**
+ * Routine errors, such as an exceeded quota or a conflict, which are not audited. After any other
+ * error, the change may have been applied.
+ */
 const ORDINARY: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'RESOURCE_EXHAUSTED',
   'ALREADY_EXISTS',
@@ -32,7 +35,7 @@ const ORDINARY: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
 
 const LOGINS = ['Http/login', 'Http/openIdLogin']
 
-/** Adds a call that has ended to the log, if it belongs there. */
+/** Records a finished call in the audit log, if it is a change, a login or a denied request. */
 export function audit(
   log: Pick<AuditLog, 'change' | 'changeAnonymously' | 'refuse'>,
   call: ApiCall,
@@ -40,7 +43,7 @@ export function audit(
 ): void {
   const isLogin = LOGINS.includes(call.name)
   if (error !== undefined && !isLogin && isOrdinary(call, error)) return
-  // Anybody can cause these failures, so they must not displace the changes.
+  // Anyone can cause these failures, so they must not push real changes out of the log.
   const isOfAnybody = isLogin || (isAnonymous(call.principal) && isChange(call))
   const isRefused = error !== undefined && (isOfAnybody || REFUSALS.has(error.code))
   if (isRefused) log.refuse(audited(call, error.code))
@@ -49,7 +52,8 @@ export function audit(
 }
 
 function isOrdinary({ audit }: ApiCall, { code, reason }: DpsError): boolean {
-  // `put` asks the node to read a file, and sends the bytes itself if the node can't.
+  // `put` first asks the node to read a local file, and falls back to uploading it if the node
+  // can't.
   if (reason === 'NEEDS_UPLOAD' && audit === 'stepwise') return true
   return ORDINARY.has(code) && audit !== 'stepwise'
 }
@@ -60,10 +64,10 @@ function isChange({ verb, isSafe, audit }: ApiCall): boolean {
 
 function audited(call: ApiCall, code: AuditedCall['code']): AuditedCall {
   const { principal, from, name: method, options } = call
-  // People paste a secret in place of its id. A name that names nothing is not worth that risk.
+  // Users sometimes paste a secret in place of its id, so don't log a subject that matched nothing.
   const subject = code === 'NOT_FOUND' || code === 'INVALID_ARGUMENT' ? '' : call.subject
   const paths = call.paths === EVERYTHING ? [] : call.paths
-  // Before a login, the sender is nobody. The subject is the user who logs in.
+  // A login request is unauthenticated, so attribute it to its subject, the user who is logging in.
   const who = LOGINS.includes(method)
     ? { who: call.subject, subject: '' }
     : { who: principal.name, subject }
@@ -72,7 +76,10 @@ function audited(call: ApiCall, code: AuditedCall['code']): AuditedCall {
   return isShared ? { ...entry, callId: call.auditId } : entry
 }
 
-/** An S3 request with a public ACL also creates a bucket or changes an object. The cluster's log has only the ACL. */
+/**
+ * Returns whether a method changes more than the cluster's audit log records. An S3 request with a
+ * public ACL also creates a bucket or changes an object, but the cluster's log has only the ACL.
+ */
 function changesMore(method: string): boolean {
   return method.startsWith('S3/') && !/Bucket(Policy|Acl)$/.test(method)
 }

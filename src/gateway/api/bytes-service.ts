@@ -1,4 +1,4 @@
-/** The methods of the API that read and write the bytes of files as streams. */
+/** API methods that stream the data of files in and out. */
 
 import { DpsError, raceSignal } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
@@ -12,9 +12,13 @@ import { itsPath, noPaths, type ServiceMethods } from './methods.js'
 import { versionFromWire } from './namespace-codec.js'
 import { WRITTEN_SIZE } from './sizes.js'
 
-/** A client that sends nothing for this long has probably vanished. */
+/**
+ * Idle timeout of an upload stream. A client that sends nothing for this long has probably
+ * disappeared.
+ */
 const SILENCE_MS = 60_000
 
+/** Implements the `BytesService`, which reads and writes files as streams of messages. */
 export function bytesService(
   namespace: Pick<NamespaceFiles, 'open' | 'putFile'>,
 ): ServiceMethods<typeof BytesService> {
@@ -43,10 +47,12 @@ export function bytesService(
       },
     },
     writeBytes: {
-      // The path is in the first message of the stream. The method checks it before it stores anything.
+      // The path arrives in the first message of the stream, and is authorized before anything is
+      // stored.
       verb: 'write',
       paths: noPaths,
-      // Each message is as large as gRPC allows by default, and the next one arrives meanwhile.
+      // Reserve memory for two messages of gRPC's default maximum size, because the next one
+      // arrives while one is being processed.
       size: { ...WRITTEN_SIZE, workBytes: UPLOAD_BYTES + 2 * CALL_BYTES_MAX },
       async run(requests, call) {
         const { options } = call
@@ -92,7 +98,11 @@ async function* dataOf(
   }
 }
 
-/** @throws DEADLINE_EXCEEDED if the client sends nothing for too long */
+/**
+ * Returns the next message from the client, subject to the idle timeout.
+ *
+ * @throws DEADLINE_EXCEEDED if the client sends nothing for too long
+ */
 async function withinSilence<T>(
   messages: AsyncIterator<T, undefined>,
   { options }: ApiCall,

@@ -1,6 +1,6 @@
 /**
- * The server side of a connection on which a client's unary calls run at the same time. It only
- * reads and writes frames. The calls themselves run like those of every other protocol.
+ * The server side of a connection that multiplexes a client's unary calls. It only reads and writes
+ * frames; the calls themselves run like those of any other protocol.
  */
 
 import type { Socket } from 'node:net'
@@ -24,15 +24,18 @@ import type { CallRunner } from './call-runner.js'
 import type { ApiMethod } from './methods.js'
 import { tooLarge } from './sizes.js'
 
-// When a client doesn't read its answers, the server stops reading its calls.
+// Backpressure limit: above this many unsent response bytes, the server stops reading the client's
+// calls.
 const UNSENT_BYTES_MAX = 1024 * 1024
-// With so many bytes in running calls, the server reads no further ones.
+// Backpressure limit: above this many request bytes in running calls, the server stops reading new
+// calls.
 const RUNNING_BYTES_MAX = 32 * 1024 * 1024
-// Enough for any token.
+// Maximum size of the hello frame, which is enough for any token.
 const HELLO_BYTES_MAX = 64 * 1024
-// While a frame arrives, the client hears this often that it does. Its own deadlines count silence.
+// Heartbeat interval while a frame is being received. The heartbeats keep the client's idle
+// timeouts from firing.
 const ARRIVING_EVERY_MS = 2_000
-// The same while a call without a deadline runs.
+// Heartbeat interval while a call without a deadline is running.
 const WAITING_EVERY_MS = 10_000
 
 export interface CallConnectionComponents {
@@ -45,21 +48,25 @@ export interface CallConnectionComponents {
 }
 
 export interface CallConnectionInit {
-  /** Deadline of calls that have none of their own. */
+  /** Default timeout for calls that don't set their own. */
   unaryTimeoutMs: number
-  /** Longest time until a new client must have sent the token. */
+  /** Time within which a new client must send its token. */
   headersTimeoutMs: number
-  /** Longest silence within a frame. */
+  /** Idle timeout while a frame is partially received. */
   requestTimeoutMs: number
   /**
-   * After this long without a call the client is asked to close the connection; after twice as
-   * long the server closes it.
+   * Idle timeout of the connection. After this long without a call, the server asks the client to
+   * close the connection; after twice as long, it closes the connection itself.
    */
   keepAliveTimeoutMs: number
-  /** Lowers the size of each method. */
+  /** Maximum size of a request, in bytes. It applies in addition to each method's own limit. */
   requestBytesMax: number
 }
 
+/**
+ * Serves one multiplexed connection: authenticates the client, dispatches its calls and applies
+ * backpressure.
+ */
 export class CallConnection {
   readonly #socket: Socket
   readonly #from: string
@@ -70,31 +77,40 @@ export class CallConnection {
   readonly #reader: CallFrameReader
   readonly #writer: CallFrameWriter
   readonly #idleTimer: NodeJS.Timeout
-  /** Limits the silence within the current frame, or the time for the token of a new client. */
+  /** Timer for the idle timeout within the current frame, or for a new client's token. */
   #frameTimer: NodeJS.Timeout | undefined
-  /** Runs from a call that may wait for room until no call is running. */
+  /**
+   * Heartbeat timer. It starts with a call that may wait for capacity, and stops when no calls are
+   * running.
+   */
   #heartbeat: NodeJS.Timeout | undefined
-  /** When the current frame began, or the client was last told about it. */
+  /** Time at which the current frame started or its last heartbeat was sent. */
   #toldAtMs = 0
   #principal = NOBODY
-  /** Size of the messages of all running calls. */
+  /** Total size, in bytes, of the requests of all running calls. */
   #runningBytes = 0
-  /** For the answers that the client has not read. Set with the principal. */
+  /**
+   * Memory account for responses that the client has not read yet. Set when the client
+   * authenticates.
+   */
   #memory: CallMemory | undefined
-  /** Answers since the last flush. */
+  /** Number of response bytes queued since the last flush. */
   #answeredBytes = 0
-  /** The room for a large frame that is arriving. 0 while the connection waits for it. */
+  /**
+   * Memory, in bytes, reserved for a large incoming frame. 0 while the connection is waiting for
+   * the reservation.
+   */
   #frameBytes: number | undefined
   readonly #closed = new AbortController()
   #token = ''
   #acceptsStale = false
   #wasIdle = false
-  /** How often since the last call a message was found on its way. */
+  /** Number of idle checks since the last call that found a message still in transit. */
   #slowChecks = 0
   #saidGoodbye = false
   #isClosing = false
 
-  /** The preface must have been read from the socket already. */
+  /** Starts serving a socket. The caller must already have consumed the preface. */
   constructor(socket: Socket, components: CallConnectionComponents, init: CallConnectionInit) {
     this.#socket = socket
     this.#from = unmapped(socket.remoteAddress)
@@ -125,13 +141,13 @@ export class CallConnection {
       this.#resume()
     })
     socket.on('data', (piece: Buffer) => this.#onData(piece))
-    // The `close` event follows. Without an error listener, the error would end the process.
+    // A `close` event follows every error. Without a listener, the error would crash the process.
     socket.on('error', () => {})
     socket.once('end', () => socket.destroy())
     socket.once('close', () => this.#onClose())
   }
 
-  /** Closes the connection after its running calls have been answered. */
+  /** Closes the connection once all running calls have sent their responses. */
   close(): void {
     this.#isClosing = true
     if (this.#running.size > 0) return
@@ -164,7 +180,10 @@ export class CallConnection {
     this.#writer.write(KIND.arriving, 0)
   }
 
-  /** Reads a large frame only when there is room for it. */
+  /**
+   * Reserves memory for a large incoming frame, and pauses the socket until that memory is
+   * available.
+   */
   #reserveFrame(): void {
     const amount = this.#reader.heldFrameBytes
     const party = this.#memory?.party
@@ -196,7 +215,7 @@ export class CallConnection {
 
   #limitFrameTime(timeoutMs: number): void {
     this.#frameTimer ??= setTimeout(() => {
-      // The client isn't silent if this node doesn't read.
+      // Don't time the client out while this node has paused reading.
       if (this.#runningBytes > RUNNING_BYTES_MAX) this.#frameTimer?.refresh()
       else this.#socket.destroy()
     }, timeoutMs)
@@ -299,24 +318,30 @@ export class CallConnection {
     if (!isFull && this.#socket.writableLength <= UNSENT_BYTES_MAX) this.#socket.resume()
   }
 
-  /** Again for each call, because the token may have been removed. That of the owner is valid for ever. */
+  /**
+   * Authenticates the connection's token again for each call, because it may have been revoked. The
+   * owner's token never expires.
+   */
   #authenticate(): Principal {
     if (this.#principal === OWNER) return OWNER
     return this.#components.authenticate(this.#token)
   }
 
-  /** Returns false when the client has cancelled the call, and needs no answer. */
+  /**
+   * Marks a call as finished. Returns false if the client has cancelled it and no response is
+   * needed.
+   */
   #end(id: number, call: ApiCall): boolean {
     if (this.#running.get(id) !== call) return false
     this.#running.delete(id)
-    // The answer must be written before the connection is closed.
+    // The response must be written before the connection is closed.
     if (this.#isClosing) process.nextTick(() => this.close())
     return true
   }
 
   #cancel(id: number): void {
     const call = this.#running.get(id)
-    // An unknown id means that the answer has already been sent.
+    // An unknown id means that the response has already been sent.
     if (call === undefined) return
     this.#running.delete(id)
     call.cancel(clientGone())
@@ -330,14 +355,14 @@ export class CallConnection {
     this.#writer.write(KIND.failure, id, errorToJsonBytes(toConnectError(thrown), undefined))
   }
 
-  /** Reports what is wrong with the connection, then closes it. */
+  /** Sends a connection-level error to the client, then closes the connection. */
   #rejectConnection(thrown: unknown): void {
     this.#components.recorder.refuseConnection(thrown, this.#from)
     this.#writeFailure(0, thrown)
     this.#writer.flush()
     this.#socket.removeAllListeners('data')
-    // Further data is read and dropped. Otherwise a reset of the connection could destroy the
-    // answer.
+    // Keep reading and discarding data. Otherwise a connection reset could keep the client from
+    // receiving the error.
     this.#socket.resume()
     this.#socket.end()
     this.#limitFrameTime(this.#init.headersTimeoutMs)
@@ -345,7 +370,7 @@ export class CallConnection {
 
   #checkIdle(): void {
     if (this.#running.size > 0) return
-    // On a slow line, a call or an answer may be on its way for minutes.
+    // On a slow link, a request or response may be in transit for minutes.
     const isOnItsWay = this.#reader.isWithin || this.#socket.writableLength > 0
     if (isOnItsWay && ++this.#slowChecks <= SLOW_MESSAGE_FACTOR) this.#wasIdle = false
     else this.#noteIdle()
@@ -354,7 +379,7 @@ export class CallConnection {
   #noteIdle(): void {
     if (this.#saidGoodbye) this.#socket.destroy()
     else if (this.#wasIdle) {
-      // Only asked to close, because a call may be on its way.
+      // Only ask the client to close the connection, because a call may be in transit.
       this.#saidGoodbye = true
       this.#writer.write(KIND.goodbye, 0)
     }

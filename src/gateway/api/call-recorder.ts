@@ -1,4 +1,4 @@
-/** Metrics, log and audit lines of the API's calls. */
+/** Records metrics, log lines and audit entries for API calls. */
 import { type DpsError, toDpsError, withoutSecrets } from '../../base/index.js'
 import type {
   Log,
@@ -19,8 +19,9 @@ export interface CallRecorderComponents {
   userDelays?: Pick<UserDelays, 'observe'> | undefined
 }
 
+/** Records each finished call in the metrics, traces, log and audit log. */
 export class CallRecorder {
-  /** The calls that are running now. Set by their runner. */
+  /** The calls that are currently running. Set by the call runner. */
   running: Iterable<ApiCall> = []
   readonly #log: Log
   readonly #audit: Pick<AuditLog, 'change' | 'changeAnonymously' | 'refuse'> | undefined
@@ -57,6 +58,7 @@ export class CallRecorder {
     })
   }
 
+  /** Adds to the metric of file bytes that clients uploaded (`in`) or downloaded (`out`). */
   countBytes(direction: 'in' | 'out', bytes: number): void {
     this.#bytes.inc({ direction }, bytes)
   }
@@ -72,14 +74,14 @@ export class CallRecorder {
   }
 
   /**
-   * Records the end of a call. Bugs are logged as `error`, and what the owner changes at the node or
-   * the cluster as `info`. Everything else, including refused attempts, is logged as `debug`,
-   * because anyone who reaches the port could fill the log with it.
+   * Records a finished call. Internal errors are logged at `error` level, and an admin's calls with
+   * the `manage` verb at `info`. Everything else, including denied requests, is logged at `debug`,
+   * because anyone who can reach the port could otherwise flood the log.
    */
   record(call: ApiCall, error?: DpsError, thrown?: unknown): void {
     const durationMs = performance.now() - call.startedMs
     this.#measure(call.name, error?.code, durationMs / 1000)
-    // Calls without paths, like `status`, are not the work of users.
+    // Calls without paths, such as `status`, don't count toward the latency that users experience.
     const isOnPaths = call.paths.length > 0 && call.paths !== EVERYTHING
     if (isOnPaths && error === undefined) this.#userDelays?.observe(call.name, durationMs)
     if (this.#audit !== undefined) audit(this.#audit, call, error)

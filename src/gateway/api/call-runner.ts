@@ -1,6 +1,6 @@
 /**
- * The one way that every call takes, whatever its protocol: authenticate, authorise, limit, run,
- * audit, and map the error.
+ * The pipeline that every call goes through, regardless of protocol: authentication, authorization,
+ * admission control, execution, auditing and error mapping.
  */
 import {
   DiskFullError,
@@ -17,12 +17,19 @@ import type { ApiCall } from './api-call.js'
 import type { CallRecorder } from './call-recorder.js'
 import { visibleError } from './visible-errors.js'
 
-/** `isLimited`: the caller may not learn about the files of others. */
+/**
+ * Turns a disk-full error into an explanation for the caller. `isLimited` means that it must not
+ * reveal other users' files.
+ */
 export type ExplainFull = (
   error: DiskFullError,
   caller: { isLimited: boolean },
 ) => Promise<DpsError>
 
+/**
+ * Runs calls through the common pipeline, and tracks the running ones so that they can be limited
+ * and cancelled.
+ */
 export class CallRunner {
   readonly #explainFull: ExplainFull | undefined
   readonly #recorder: CallRecorder
@@ -30,13 +37,15 @@ export class CallRunner {
   readonly #clock: WallClock
   readonly #staleReads: StaleReads | undefined
   readonly #running = new Set<ApiCall>()
-  /** Number of running calls by connection. */
+  /** Number of running calls per connection. */
   readonly #counts = new Map<object, number>()
   #stopReason: DpsError | undefined
 
   /**
-   * @param clock the time by which rights end
-   * @param staleReads undefined: all reads are linearizable
+   * Creates a runner and registers its set of running calls with `recorder`.
+   *
+   * @param clock the clock that decides when rights expire
+   * @param staleReads if undefined, all reads are linearizable
    */
   constructor(
     recorder: CallRecorder,
@@ -54,17 +63,18 @@ export class CallRunner {
   }
 
   /**
-   * Runs a call. Always rejects with a `DpsError`, which the caller sends in its own protocol.
+   * Runs a call. Any failure is reported as a `DpsError`, which the caller then sends in its own
+   * protocol.
    *
-   * `work` starts before this returns, unless it takes time to authenticate the caller. When the call is cancelled or its deadline passes, this
-   * rejects at once and doesn't wait for `work`.
+   * `work` starts synchronously, unless authentication is asynchronous. If the call is cancelled or
+   * its deadline passes, the promise rejects immediately without waiting for `work`.
    */
   async run<T>(call: ApiCall, work: () => Promise<T>): Promise<T> {
     call.explain = (error) => this.#explain(error, call)
     try {
       const principal =
         call.admission === 'twice' ? this.#authenticateAsStranger(call) : call.authenticate()
-      // Without `await` if possible, which most calls would notice.
+      // Avoid `await` where possible, because its overhead is noticeable for most calls.
       call.principal = principal instanceof Promise ? await principal : principal
       call.authorise()
       this.#admit(call)
@@ -102,13 +112,14 @@ export class CallRunner {
     return isLimited ? visibleError(error, call) : error
   }
 
-  /** Starts the work, and applies the rules for a node without a quorum. */
+  /** Starts the call's work, applying the stale read rules for a node without a quorum. */
   #begin<T>(call: ApiCall, work: () => Promise<T>): Promise<T> {
     const staleReads = this.#staleReads
     if (staleReads === undefined) return work()
     const { principal, reportStale, options } = call
     if (call.verb !== 'probe' && staleReads.isOverdue(principal)) {
-      // If the quorum brings news of changed rights, the call is cancelled meanwhile.
+      // If the confirmation reveals that the caller's rights have changed, the call is cancelled
+      // while it waits.
       return staleReads.confirm(options).then(() => {
         options.signal.throwIfAborted()
         return work()
@@ -118,13 +129,13 @@ export class CallRunner {
     return work()
   }
 
-  /** Cancels all running calls, and refuses new ones with `reason`. */
+  /** Cancels all running calls and rejects new ones with `reason`. */
   stop(reason: DpsError): void {
     this.#stopReason = reason
     for (const call of [...this.#running]) call.cancel(reason)
   }
 
-  /** Ends the running calls of principals whose rights have ended or changed. */
+  /** Aborts the running calls of principals whose rights were revoked or changed. */
   endCallsOf(principals: Pick<ReadonlySet<Principal>, 'has'>): void {
     for (const call of [...this.#running]) {
       if (!principals.has(call.principal) || call.outlivesRights) continue
@@ -133,12 +144,19 @@ export class CallRunner {
     }
   }
 
-  /** Whether a call of this principal runs that goes on after the end of its rights. */
+  /**
+   * Returns whether the principal has a running call that is allowed to continue after its rights
+   * are revoked.
+   */
   isOutlived(principal: Principal): boolean {
     return [...this.#running].some((call) => call.outlivesRights && call.principal === principal)
   }
 
-  /** @throws RESOURCE_EXHAUSTED when too many calls are running. */
+  /**
+   * Admits a call and charges its memory to the caller's party.
+   *
+   * @throws RESOURCE_EXHAUSTED if too many calls are running
+   */
   #admit(call: ApiCall): void {
     const { principal, connection, options } = call
     if (this.#stopReason !== undefined) throw this.#stopReason
@@ -155,7 +173,10 @@ export class CallRunner {
     this.#counts.set(connection, ofConnection + 1)
   }
 
-  /** Calls are refused and don't wait, because a call that waits takes this memory too. */
+  /**
+   * Charges memory to a party, or rejects the call if it doesn't fit. Calls are not queued, because
+   * a waiting call would use this memory too.
+   */
   #take(party: Party, bytes: number): void {
     const { calls } = this.#budget
     if (!calls.fits(party, bytes)) {
@@ -176,12 +197,13 @@ export class CallRunner {
   #untilCancelled<T>(call: ApiCall, work: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       call.onCancel = (reason) => {
-        // At once, so that the client can use the place for its next call.
+        // Release the call's slot immediately, so that the client can use it for its next call.
         this.#leave(call)
         reject(reason)
       }
       const working = work()
-      // Not when the call is cancelled: a client could begin any amount of work by cancelling it at once.
+      // Release the working memory only when the work settles. If cancellation released it, a
+      // client could start unlimited work by cancelling each call immediately.
       const endWork = () => call.memory.endWork()
       working.then(endWork, endWork)
       working.then(resolve, reject)

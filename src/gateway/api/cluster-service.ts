@@ -1,4 +1,4 @@
-/** The methods of the API that are about the cluster and its members. */
+/** API methods for managing the cluster and its members. */
 
 import { type Clock, DpsError, systemClock } from '../../base/index.js'
 import type { ClusterService, NodeMode } from '../../contract/index.js'
@@ -15,7 +15,13 @@ export interface ClusterServiceComponents {
   clock?: Clock
 }
 
-/** @param ownHosts returns the names of this machine for which a new authority should be able to sign */
+/**
+ * Implements the `ClusterService`: status, invitations, membership changes, recovery and the
+ * certificate authority.
+ *
+ * @param ownHosts returns the host names of this machine that a new certificate authority should be
+ *   allowed to sign for
+ */
 export function clusterService(
   { cluster, setBacks, addedSpace, authorities, clock = systemClock }: ClusterServiceComponents,
   ownHosts: () => string[],
@@ -28,7 +34,7 @@ export function clusterService(
       paths: noPaths,
       async run(_, { options }) {
         const status = await cluster.status(options)
-        // The state has the mode as text.
+        // The replicated state stores the mode as a plain string.
         return { ...status, mode: status.mode as NodeMode }
       },
     },
@@ -73,7 +79,7 @@ export function clusterService(
           prefersSpare,
           ...(importUnder !== '' && { importUnder }),
         })
-        // The node has joined, whether this is known or not.
+        // The join has succeeded even if the added space can't be determined.
         const usableBytes = await addedSpace(options).catch(() => undefined)
         return { ...outcome, ...(usableBytes !== undefined && { usableBytes }) }
       },
@@ -95,9 +101,11 @@ export function clusterService(
         const revocation = lost ? 'everything' : keepAccess ? 'invitations' : 'owner'
         const removal = await cluster.remove(peer, { force, dryRun, revocation, ...options })
         if (!lost || dryRun) return removal
-        // Without the caller's credential, which the removal has checked, and may have ended.
+        // Drop the caller's credential, because the removal has already checked it and may have
+        // revoked it.
         const { caller: _, ...unchecked } = options
-        // The authority is retired. Its successor is created now, so that the caller can tell people of it.
+        // The removal retired the certificate authority. Create its successor now, so that the
+        // caller can tell users about it.
         const { current, former } = await authorities.names(unchecked)
         if (!current && former.length > 0) await authorities.open(createAuthority, unchecked)
         return { ...removal, authorities: await authorities.names(unchecked) }
@@ -126,7 +134,10 @@ export function clusterService(
   }
 }
 
-/** A change of the members can end the token or login of its caller. It must still run to its end, and answer. */
+/**
+ * Lets a call finish and respond even if the membership change that it makes revokes the caller's
+ * token or session.
+ */
 function outliving(call: ApiCall): ApiCall {
   call.outlivesRights = true
   return call

@@ -1,7 +1,4 @@
-/**
- * Converts between the API's messages and the types of other modules, and validates what clients
- * send.
- */
+/** Converts between API messages and the types of other modules, and validates client input. */
 import { DpsError } from '../../base/index.js'
 import {
   bytesOfName,
@@ -32,19 +29,25 @@ import type { PinInfo } from '../../read/index.js'
 
 type EventCase<E> = E extends { type: infer Type } ? { case: Type; value: E } : never
 
-/** An event as the member of the `oneof` that is named like its type. */
+/** Wraps an event in the `oneof` case that is named after its type. */
 export function eventToWire<E extends { type: string }>(event: E): { event: EventCase<E> } {
   return { event: { case: event.type, value: event } as EventCase<E> }
 }
 
-/** An event with all its fields, as a client would get it. For commands that work without a node. */
+/**
+ * Returns an event as a client would receive it, with all defaults filled in. Used by commands that
+ * run without a node.
+ */
 export function asReceived(event: DomainPublishEvent): PublishEvent {
   return fromWire('PublishEvent', toWire('PublishEvent', eventToWire(event))) as never
 }
 
 const ADDED_TOGETHER = 256
 
-/** Joins the `added` events of what is in folders, so that they need fewer messages. */
+/**
+ * Converts publish events to API messages, batching the `added` events of folder entries to reduce
+ * the number of messages.
+ */
 export async function* publishBatches(
   events: AsyncIterable<DomainPublishEvent>,
 ): AsyncGenerator<Init<PublishEvent>> {
@@ -52,7 +55,8 @@ export async function* publishBatches(
   for await (const event of events) {
     if (event.type === 'added') {
       added.push(event)
-      // A root has no slash in its name. It is sent at once, because the next event can take long.
+      // Send a root, whose name has no slash, immediately, because the next event may take a long
+      // time.
       if (event.name.includes('/') && added.length < ADDED_TOGETHER) continue
     }
     if (added.length > 0) {
@@ -63,6 +67,10 @@ export async function* publishBatches(
   }
 }
 
+/**
+ * Converts a directory entry to its API message. Names and link targets that are not valid text are
+ * also sent as raw bytes.
+ */
 export function entryToWire(entry: DirectoryEntry): Init<Entry> {
   const { kind } = entry
   const name = readableName(entry.name)
@@ -76,6 +84,7 @@ export function entryToWire(entry: DirectoryEntry): Init<Entry> {
   return { name, kind, cid: formatCid(cid), sizeBytes, ...nameBytes }
 }
 
+/** Converts a pin to its API message, with times in ISO 8601. */
 export function pinToWire(pin: PinInfo & { policy?: string }): PinListResponse {
   const { cid, name, kind, sizeBytes, createdAt, expiresAt, policy = '' } = pin
   return {
@@ -89,7 +98,10 @@ export function pinToWire(pin: PinInfo & { policy?: string }): PinListResponse {
   }
 }
 
-/** Names and targets are validated later, when the directory is created. */
+/**
+ * Converts an API message to a directory entry. The name and link target are validated later, when
+ * the directory is created.
+ */
 export function entryFromWire(entry: Entry): DirectoryEntry {
   const { kind } = entry
   const name = entry.nameBytes === undefined ? entry.name : nameOfBytes(entry.nameBytes)
@@ -99,6 +111,10 @@ export function entryFromWire(entry: Entry): DirectoryEntry {
   throw new DpsError('INVALID_ARGUMENT', `entry ${JSON.stringify(name)}: the kind is missing`)
 }
 
+/**
+ * Converts the publish options of a request. Zero and empty values are omitted, so that the
+ * defaults apply.
+ */
 export function publishOptionsFromWire(options: PublishOptions | undefined): DomainPublishOptions {
   if (options === undefined) return {}
   const { chunkSizeBytes, chunker, onlyHash, noPin, replicate, ttlMs, name, forceRead } = options
@@ -114,7 +130,7 @@ export function publishOptionsFromWire(options: PublishOptions | undefined): Dom
   }
 }
 
-/** For the parameter of an HTTP route. */
+/** Parses the `chunker` parameter of an HTTP route. */
 export function chunkerFromWire(chunker: string): 'fixed' | 'fastcdc' {
   if (chunker === 'fixed' || chunker === 'fastcdc') return chunker
   throw new DpsError(
@@ -123,6 +139,11 @@ export function chunkerFromWire(chunker: string): 'fixed' | 'fastcdc' {
   )
 }
 
+/**
+ * Returns the local paths that a request asks to publish.
+ *
+ * @throws INVALID_ARGUMENT if there are none
+ */
 export function sourcesFromWire(request: PublishPathsRequest): PublishSource[] {
   if (request.sources.length === 0) {
     throw new DpsError('INVALID_ARGUMENT', 'sources: at least one path is needed')
@@ -130,7 +151,10 @@ export function sourcesFromWire(request: PublishPathsRequest): PublishSource[] {
   return request.sources.map(({ path, dev, ino }) => ({ path, dev, ino }))
 }
 
-/** Zero means the default of the service. */
+/**
+ * Converts a request's timeout into an option. Zero is omitted, so that the service's default
+ * applies.
+ */
 export function timeoutFromWire(timeoutMs: number): { timeoutMs?: number } {
   return timeoutMs > 0 ? { timeoutMs } : {}
 }

@@ -1,4 +1,4 @@
-/** Sends an error to a ConnectRPC client that has not received anything yet. */
+/** Sends an error to a ConnectRPC client that has not received any part of a response yet. */
 import type { ConnectError } from '@connectrpc/connect'
 import { encodeEnvelope } from '@connectrpc/connect/protocol'
 import {
@@ -12,12 +12,16 @@ import type { DpsError } from '../../base/index.js'
 import { toConnectError } from '../../contract/index.js'
 import { type HttpCall, sendBytes, sendError } from '../http/http.js'
 
-/** Uses the protocol that the request is written in. Other requests get the error as plain JSON. */
+/**
+ * Sends an error in the protocol of the request: gRPC, gRPC-Web or Connect. Any other request gets
+ * it as plain JSON.
+ */
 export function sendConnectError(http: HttpCall, thrown: DpsError): void {
   const error = toConnectError(thrown)
   const type = http.request.headers['content-type'] ?? ''
   if (type.startsWith('application/grpc')) {
-    // gRPC-Web finds the status in the headers. gRPC needs it in the last frame, which Node.js makes of the trailers.
+    // gRPC-Web reads the status from the headers. gRPC needs it in the last frame, which Node.js
+    // builds from the trailers.
     const status = Object.fromEntries(setTrailerStatus(new Headers(), error))
     for (const [name, value] of Object.entries(status)) http.response.setHeader(name, value)
     if ('stream' in http.response && !type.startsWith('application/grpc-web'))
@@ -31,7 +35,10 @@ export function sendConnectError(http: HttpCall, thrown: DpsError): void {
   } else sendError(http, thrown)
 }
 
-/** Connect's unary calls. Those that only read may use `GET`, which has no content type. */
+/**
+ * Returns whether a request is a unary Connect call. Read-only calls may use `GET`, which has no
+ * content type.
+ */
 function isUnary({ request }: HttpCall, type: string): boolean {
   return request.method === 'GET' || /^application\/(proto|json)\b/.test(type)
 }

@@ -1,4 +1,4 @@
-/** The methods of the API that publish, fetch, read and keep contents by CID. */
+/** API methods that publish, fetch, read and pin content by CID. */
 
 import { setMaxListeners } from 'node:events'
 import type { CID } from 'multiformats/cid'
@@ -52,6 +52,10 @@ export interface ContentServiceComponents {
   ipfs?: IpfsControl | undefined
 }
 
+/**
+ * Implements the `ContentService`: publishing, fetching, pinning, garbage collection and
+ * verification.
+ */
 export function contentService({
   files,
   collector,
@@ -97,7 +101,7 @@ export function contentService({
     },
     publishDirectory: {
       verb: 'manage',
-      // The options are one more item.
+      // The options count as one additional item.
       size: {
         requestBytesMax: DIRECTORY_BYTES_MAX,
         itemsMax: DIRECTORY_ENTRIES_MAX + 1,
@@ -170,7 +174,7 @@ export function contentService({
       },
     },
     pinAdd: {
-      // Everybody may read a pinned content, also if it has a private path.
+      // Anyone can read pinned content, even if it also has a private path.
       verb: 'manage',
       run({ cid, name, ttlMs, timeoutMs, progressHz, maxEntries, policy }, call) {
         if (policy !== '' && ttlMs > 0) {
@@ -264,8 +268,8 @@ async function* fetch(
 }
 
 /**
- * Returns the CID that `<cid>` or `<cid>/a/path` names. Accepts the same prefixes as {@link
- * parseCid}.
+ * Resolves `<cid>` or `<cid>/a/path` to its root and target CIDs. Accepts the same prefixes as
+ * {@link parseCid}.
  */
 async function targetOf(
   files: ContentFiles,

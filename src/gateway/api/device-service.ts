@@ -1,4 +1,4 @@
-/** The API methods that invite and list devices, and take their reports. */
+/** API methods that invite and list devices and receive their status reports. */
 
 import { type Clock, DpsError, isOlderVersion, isVersion, systemClock } from '../../base/index.js'
 import {
@@ -45,6 +45,10 @@ export interface DeviceServiceComponents {
 const CODE_TTL_MS = 3_600_000
 const CODE_TTL_MS_MAX = 30 * 24 * 3_600_000
 
+/**
+ * Implements the `DeviceService`: device invitations, app logins, the device list, status reports
+ * and sync questions.
+ */
 export function deviceService(
   {
     people,
@@ -118,7 +122,8 @@ export function deviceService(
           const login = { loginName: loginNameOf(token.user), secret: text }
           return { device: deviceToWire(token, people), ...login, ...remote() }
         }
-        // An invitation, so that no token is left if the app has stopped waiting.
+        // Create an expiring invitation, so that no token is left behind if the app has stopped
+        // polling.
         const invited = { device: 'invited', ttlMs: APP_LOGIN_MS } as const
         const invite = async () => (await createToken(wanted, invited, call)).token
         return { device: deviceToWire(await appLogins.grant(request.ticket, invite), people) }
@@ -155,7 +160,8 @@ export function deviceService(
       },
     },
     reportDevice: {
-      // Also for read-only devices. It changes nothing but what the lists say about the caller.
+      // Read-only devices may report too, because a report only changes the caller's own entry in
+      // the device list.
       verb: 'read',
       paths: noPaths,
       size: { requestBytesMax: REPORT_BYTES_MAX },
@@ -169,7 +175,7 @@ export function deviceService(
   }
 }
 
-/** The rights of the person to whom the device will belong. */
+/** Returns the rights of the user who will own the device. */
 async function holderOf(
   name: string,
   principal: Principal,
@@ -189,12 +195,15 @@ async function holderOf(
 }
 
 /**
- * Chooses the best address of each node, then the second best, and so on. Those of the first node come first.
- * @throws FAILED_PRECONDITION if there is none
+ * Selects the addresses to put in a device code: the best address of each node, then the second
+ * best, and so on. The first node's addresses come first.
+ *
+ * @throws FAILED_PRECONDITION if no node has an address
  */
 function addrsForCode(nodes: readonly KnownNode[]): string[] {
   const all = nodes.flatMap(({ peerId, addrs }, node) =>
-    // The first node is the inviting one. It gets two addresses before the others get one.
+    // The first node is the inviting node. Two of its addresses are chosen before any of the
+    // others.
     addrs.map((addr, at) => ({ addr: `${addr}/p2p/${peerId}`, turn: node === 0 ? at - 1 : at })),
   )
   if (all.length > 0) {
@@ -237,7 +246,8 @@ function deviceToWire(
     expiresAtMs,
     lastContactMs,
     version: contact?.version ?? '',
-    // Members pass states on as text. One that only a newer member knows is sent as unspecified.
+    // Members forward states as strings. A state that only a newer member knows is sent as
+    // unspecified.
     pairs: pairs as PairReport[],
     readOnly: role === 'reader',
     paths,

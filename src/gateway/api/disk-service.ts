@@ -1,9 +1,10 @@
-/** The API methods that list, add, protect and retire the disks of the node. */
+/** API methods that list, add, protect and retire the node's disks. */
 
 import type { DiskService } from '../../contract/index.js'
 import type { DiskControl } from '../services.js'
 import type { ServiceMethods } from './methods.js'
 
+/** Implements the `DiskService` by delegating to `disks`. */
 export function diskService(disks: DiskControl): ServiceMethods<typeof DiskService> {
   return {
     listDisks: {

@@ -1,4 +1,7 @@
-/** The API methods that report missing copies, and that list and drain nodes. */
+/**
+ * API methods for durability: redundancy reports, storage policies, scrubbing, rebalancing, and
+ * listing and draining nodes.
+ */
 
 import { DpsError } from '../../base/index.js'
 import { parseCid } from '../../content/index.js'
@@ -30,6 +33,10 @@ export interface DurabilityServiceComponents {
   copiesCheck: CopiesCheckControl
 }
 
+/**
+ * Implements the `DurabilityService`. Callers limited to certain folders get results that reveal
+ * nothing about other users' files.
+ */
 export function durabilityService({
   copies,
   drains,
@@ -107,7 +114,8 @@ export function durabilityService({
           ...versionFromWire(version),
           ...options,
         })
-        // It would tell that somebody else has the same bytes.
+        // Omit `heldBack` for limited callers, because it would reveal that another user has an
+        // identical file.
         if (call.scope !== undefined) return policyFor(call, applied)
         const heldBack = await policies.heldBack(path, options)
         return { ...applied, ...(heldBack && { heldBack }) }
@@ -169,7 +177,10 @@ export function durabilityService({
   }
 }
 
-/** The number of files with a policy counts everybody's. The exact free space would show whether a put was deduplicated. */
+/**
+ * Redacts a policy for a caller who is limited to certain folders. The file count covers all users'
+ * files, and the exact free space would reveal whether an upload was deduplicated.
+ */
 function policyFor<P extends { files: number; usableBytes?: number }>(
   { scope }: ApiCall,
   policy: P,
@@ -179,7 +190,7 @@ function policyFor<P extends { files: number; usableBytes?: number }>(
   return { ...policy, files: 0, ...(usableBytes && { usableBytes: roughly(usableBytes) }) }
 }
 
-/** Rounds down to three significant bits, so by less than a fifth. */
+/** Rounds a byte count down to three significant bits, which reduces it by less than 20%. */
 export function roughly(bytes: number): number {
   const step = 2 ** Math.max(0, Math.floor(Math.log2(bytes)) - 2)
   return Math.floor(bytes / step) * step

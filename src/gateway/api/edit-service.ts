@@ -1,4 +1,24 @@
-/** The methods of the API that read and change open files. */
+/**
+ * API methods for open files: opening, reading, writing, locking and closing them through handles.
+ * This file only authorizes calls and converts messages; `FileEditing` owns the handles, pending
+ * changes and locks.
+ *
+ * A handle belongs to the principal that opened it, and no other principal can use it. Most
+ * requests carry only a handle, so they declare no paths up front. Instead, each use authorizes the
+ * file's current path again, because the caller's rights may have changed or the file may have
+ * moved since it was opened. Once a file has moved out of the caller's folders, neither errors nor
+ * responses reveal where it went.
+ *
+ * Closing and unlocking require only the `read` verb and skip the path check, so that a caller who
+ * has lost access can still release its handles and locks. Any final writes or attributes sent with
+ * a close are authorized as writes. If they fail, the pending changes are discarded, because
+ * committing them would store a partly updated file.
+ *
+ * Methods that write or commit data may have to wait until the cluster has free space, so they have
+ * no deadline. A client's handles don't expire during that wait, because backpressure may keep its
+ * renewals from being read. Calls that merely continue work on an open file are not audited,
+ * because the call that opened it already was.
+ */
 
 import { setMaxListeners } from 'node:events'
 import { formatCid } from '../../content/index.js'
@@ -29,8 +49,8 @@ import { KIB, MIB, WRITTEN_SIZE } from './sizes.js'
 type LastChanges = WireAttributes & { ranges: readonly WrittenRange[] }
 
 /**
- * A handle can be used only by the principal that opened it. The methods check the path of the open file, except when
- * it is closed or unlocked.
+ * Implements the `EditService`. A handle can be used only by the principal that opened it. Every
+ * method authorizes the path of the open file, except those that close or unlock it.
  */
 export function editService(editing: FileEditing): ServiceMethods<typeof EditService> {
   const opened = ({ handle, created }: { handle: Handle; created: boolean }, call: ApiCall) => ({
@@ -42,7 +62,8 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
   const reads = (id: number, call: ApiCall) => authorised(own(id, call), call)
   const writes = (id: number, call: ApiCall) => {
     reads(id, call)
-    // A reader may close a file, but no longer change one that was opened as a writer.
+    // A caller who has been downgraded to a reader may still close the file, but may no longer
+    // change it.
     authorise(call.principal, { verb: 'write', paths: call.paths })
     return editing.writable(id, identityOf(call.principal), { caller: writerOf(call) })
   }
@@ -51,13 +72,14 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
     if (Object.keys(attributes).length === 0) return
     writes(id, call).named.file.setAttributes(attributes)
   }
-  /** Makes the last changes, and resolves when all are committed. */
+  /** Applies the final changes, closes the file, and resolves once all changes are committed. */
   const close = async (handle: Handle, { ranges, ...given }: LastChanges, call: ApiCall) => {
     try {
       if (ranges.length > 0) await write(writes(handle.id, call), ranges, editing)
       setAttributes(handle.id, given, call)
     } catch (error) {
-      // Without the last changes, the content would be a mixture.
+      // Discard the pending changes, because without the final ones the file would be only partly
+      // updated.
       await editing.close(handle, { discard: true })
       throw error
     }
@@ -111,7 +133,7 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
     readFile: {
       verb: 'read',
       paths: noPaths,
-      // The bytes, and the message that contains them.
+      // Reserve twice the length: once for the data and once for the message that contains it.
       size: {
         answerBytes: ({ length }) => 2 * Math.min(length, 8 * MIB),
       },
@@ -227,7 +249,7 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
       size: { requestBytesMax: CALL_BYTES_MAX, workBytes: 8 * MIB },
       audit: 'stepwise',
       async run({ client, saved }, call) {
-        // Each file listens while it is opened.
+        // Each file adds an abort listener while it is being opened.
         setMaxListeners(0, call.options.signal)
         const outcomes = await Promise.allSettled(saved.map((file) => save(client, file, call)))
         return {
@@ -239,7 +261,7 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
       },
     },
     lockFile: {
-      // Even a shared lock keeps others from writing.
+      // Locking requires write access, because even a shared lock keeps others from writing.
       verb: 'write',
       paths: noPaths,
       audit: 'continued',
@@ -332,7 +354,10 @@ function ownerOf({ principal, from }: ApiCall) {
   return { owner: identityOf(principal), party: partyOf(principal, from) }
 }
 
-/** Returns the offset of the first range. */
+/**
+ * Writes the ranges to an open file, after checking that there is space for them. Returns the
+ * offset at which the first range was written.
+ */
 async function write(
   handle: Handle,
   ranges: readonly WrittenRange[],
@@ -352,7 +377,10 @@ async function write(
   return first
 }
 
-/** The client keeps its handles meanwhile. It may be unable to renew them, because the node reads no further calls. */
+/**
+ * Waits for `work` and keeps the client's handles from expiring meanwhile. The client may be unable
+ * to renew them, because the node may have stopped reading its calls.
+ */
 async function waitFor({ client }: Handle, work: Promise<void>): Promise<void> {
   client.waits++
   try {
@@ -362,21 +390,29 @@ async function waitFor({ client }: Handle, work: Promise<void>): Promise<void> {
   }
 }
 
-/** Copies bytes that would keep a much larger message in memory. */
+/**
+ * Returns a copy of `data` if it is a view that would keep a much larger message buffer in memory.
+ */
 function compact(data: Uint8Array): Uint8Array {
   return data.length > 0.9 * data.buffer.byteLength ? data : new Uint8Array(data)
 }
 
 /**
- * Checks the rights for each use of an open file, because they may have changed since it was opened, and the file may
- * have moved. A removed file has no path, so its last path counts.
+ * Authorizes a use of an open file and returns its handle. Every use is checked, because the
+ * caller's rights may have changed or the file may have moved since it was opened. A deleted file
+ * is checked against its last path.
  */
 function authorised(handle: Handle, call: ApiCall): Handle {
   call.usePaths([visiblePathOf(handle, call)])
   return handle
 }
 
-/** @throws PERMISSION_DENIED, without naming the path, if the file has left the caller's folders */
+/**
+ * Returns the last known path of an open file.
+ *
+ * @throws PERMISSION_DENIED if the file has moved out of the caller's folders. The error doesn't
+ *   reveal the new path
+ */
 function visiblePathOf(handle: Handle, { principal }: ApiCall): string {
   const path = lastPathOf(handle)
   if (!mayUse(principal, path)) throw movedAway()
@@ -387,7 +423,10 @@ function lastPathOf({ named }: Handle): string {
   return named.path || named.formerPath || '/'
 }
 
-/** Closing a file needs only the right to read, but its last changes need more. */
+/**
+ * Returns the caller with write access required. Closing a file needs only read access, but its
+ * final changes need more.
+ */
 function writerOf({ options: { caller } }: ApiCall): Caller | undefined {
   return caller && { ...caller, needs: 'write' }
 }
@@ -413,7 +452,10 @@ function lockToWire({ owner, isExclusive, start, end }: FileLock) {
   return { owner: owner.slice(owner.indexOf(' ') + 1), exclusive: isExclusive, start, end: wireEnd }
 }
 
-/** Tells nothing about a file that has left the caller's folders. */
+/**
+ * Returns the state of an open file, or an empty state if the file has moved out of the caller's
+ * folders.
+ */
 function stateOf(handle: Handle, { principal }: ApiCall): Init<FileState> {
   if (!mayUse(principal, lastPathOf(handle))) return {}
   const { file, path, quotaFolder } = handle.named

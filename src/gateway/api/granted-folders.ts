@@ -1,4 +1,7 @@
-/** The folders to which people, devices and tokens are limited. Without its folder, a person would see an empty drive. */
+/**
+ * Checks and creates the folders that users, devices and tokens are restricted to. If their folder
+ * didn't exist, users would see an empty drive.
+ */
 
 import { DpsError, toDpsError } from '../../base/index.js'
 import { checkPaths } from '../../metadata/index.js'
@@ -8,13 +11,20 @@ import type { ServiceOptions } from './api-call.js'
 export type FolderMaker = Pick<NamespaceFiles, 'stat' | 'mkdir'>
 
 export interface FolderSurvey {
-  /** The paths at which a folder can be created. A bucket counts as the folder with its name. */
+  /**
+   * Paths that don't exist and can be created as folders. A bucket with the same name counts as an
+   * existing folder.
+   */
   missing: string[]
-  /** The paths that are a file or symlink, or below one. */
+  /** Paths that can't be folders, because they are a file or symlink or lie below one. */
   blocked: string[]
 }
 
-/** @throws INVALID_ARGUMENT for a path that no folder can have */
+/**
+ * Finds out which of the paths are missing, and which are blocked by a file or symlink.
+ *
+ * @throws INVALID_ARGUMENT if a path is not a valid folder path
+ */
 export async function surveyFolders(
   namespace: FolderMaker,
   paths: readonly string[],
@@ -35,7 +45,11 @@ export async function surveyFolders(
   return survey
 }
 
-/** Returns the paths that are missing. @throws INVALID_ARGUMENT if one of them can't become a folder */
+/**
+ * Checks that each path is or can become a folder, and returns the paths that don't exist yet.
+ *
+ * @throws INVALID_ARGUMENT if a path can't become a folder
+ */
 export async function checkFolders(
   namespace: FolderMaker,
   paths: readonly string[],
@@ -48,7 +62,10 @@ export async function checkFolders(
   })
 }
 
-/** Call it after the rights were saved, so that a refused request leaves no folders behind. */
+/**
+ * Creates the folders, including their parents. Call this after saving the permissions, so that a
+ * rejected request leaves no folders behind.
+ */
 export async function createFolders(
   namespace: FolderMaker,
   paths: readonly string[],

@@ -1,4 +1,4 @@
-/** The methods of the API that list, make and check the blocks of the history. */
+/** API methods that list, create and verify history blocks. */
 
 import { DpsError } from '../../base/index.js'
 import { cidOfBytes, formatCid, parseCid } from '../../content/index.js'
@@ -9,11 +9,21 @@ import { type ServiceMethods, topFolder } from './methods.js'
 import { versionFromWire } from './namespace-codec.js'
 import { LISTING_SIZE } from './sizes.js'
 
-/** Keeps the answer to a purge below the limit of a message. */
+/**
+ * Maximum number of items per list in a purge response, which keeps it below the message size
+ * limit.
+ */
 const LISTED_MAX = 10_000
-/** The totals of a block count everybody's files. */
+/**
+ * Zeroed block totals for callers limited to certain folders, because the real totals cover all
+ * users' files.
+ */
 const NO_TOTALS = { files: 0, folders: 0, links: 0, sizeBytes: 0 }
 
+/**
+ * Implements the `HistoryService`: browsing, restoring, exporting, importing, purging and verifying
+ * the history, and managing its retention.
+ */
 export function historyService(
   history: HistoryControl,
   archive: ArchiveControl,
@@ -88,7 +98,7 @@ export function historyService(
       },
     },
     showHistoryKey: {
-      // Not for browsers, because the key must not be on any web page.
+      // Browsers don't have the `local` verb, which keeps the key off any web page.
       verb: 'local',
       run: async (_, { options }) => (await archive.key(options)) ?? {},
     },
@@ -124,7 +134,8 @@ export function historyService(
       },
     },
     purge: {
-      // Also destroys the versions that a file had at other paths.
+      // Requires access to the whole drive, because it also destroys the versions that a file had
+      // at other paths.
       verb: 'manage',
       paths: topFolder,
       audit: 'stepwise',

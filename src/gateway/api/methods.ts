@@ -1,4 +1,4 @@
-/** The methods of the API's services, independent of the protocol of a call. */
+/** Protocol-independent representation of the API's service methods. */
 
 import {
   create,
@@ -21,37 +21,63 @@ import type { ApiCall, AuditKind } from './api-call.js'
 import { map } from './progress.js'
 import { checkItems, DEFAULT_SIZE, type MethodSize } from './sizes.js'
 
-/** A service: one record for each of its methods. A new method doesn't compile without its record. */
+/**
+ * The implementation of a service, with one record per method. Adding a method without a record is
+ * a compile error.
+ */
 export type ServiceMethods<S extends DescService> = {
   [M in keyof S['method']]: MethodRecord<S['method'][M]>
 }
 
 interface MethodRecord<M extends DescMethod> {
-  /** The right that the caller needs. */
+  /** The permission that the caller needs. */
   readonly verb: Verb
-  /** The paths of the namespace that a call uses. Without them it concerns everything, so people who may use only some folders can't make it. */
+  /**
+   * Returns the namespace paths that a call accesses. If omitted, the call affects everything, so
+   * users limited to certain folders can't make it.
+   */
   readonly paths?: (request: Plain<M['input']>) => readonly string[]
   /**
-   * True if the method reads only within `call.scope`. Then people who may use only some folders may also ask for the
-   * folders that lead to theirs.
+   * Whether the method limits its results to `call.scope`. If so, users limited to certain folders
+   * may also read the ancestors of those folders.
    */
   readonly isScoped?: true
-  /** The paths that a call only reads, although it changes its `paths`. */
+  /**
+   * Returns additional paths that the call only reads, as opposed to the `paths` that it changes.
+   */
   readonly sources?: (request: Plain<M['input']>) => readonly string[]
-  /** True if the method changes everything below its paths, and no commit with the caller's rights checks that. */
+  /**
+   * Whether the method changes everything below its paths without a commit that checks the caller's
+   * rights for each entry.
+   */
   readonly isRecursive?: true
-  /** @default {@link DEFAULT_SIZE} */
+  /**
+   * Request size limits and memory reservations of the method.
+   *
+   * @default {@link DEFAULT_SIZE}
+   */
   readonly size?: Partial<MethodSize<Plain<M['input']>>>
   readonly audit?: AuditKind
-  /** True if the method may wait for as long as the cluster makes room for its bytes. The node then sets it no deadline. */
+  /**
+   * Whether the method may wait indefinitely for the cluster to free up space for its data. Such
+   * calls have no deadline.
+   */
   readonly waitsForRoom?: true
-  /** Does the work. It passes `call.options` on, and throws a `DpsError` when it fails. */
+  /**
+   * The method's handler. It must pass `call.options` to the services that it calls, and throw a
+   * `DpsError` on failure.
+   */
   readonly run: RunOf<M>
 }
 
-/** For methods that show nothing of the files, or check their paths themselves. */
+/**
+ * Path selector for methods that reveal nothing about files, or that authorize their paths
+ * themselves.
+ */
 export const noPaths = () => []
+/** Path selector for methods that access the root folder. */
 export const topFolder = () => ['/']
+/** Path selector for methods that access the `path` field of their request. */
 export const itsPath = ({ path }: { path: string }) => [path]
 
 type RunOf<M extends DescMethod> =
@@ -70,18 +96,28 @@ type AnyRecord = Omit<MethodRecord<DescMethod>, 'run'> & {
   run(request: AnyMessage, call: ApiCall): unknown
 }
 
-/** Unknown fields would take a hundred times their size. */
+/**
+ * Protobuf decoding options. Unknown fields are dropped, because keeping them would use a hundred
+ * times their encoded size in memory.
+ */
 export const BINARY_OPTIONS = { readUnknownFields: false }
 
+/**
+ * One API method. Decodes and authorizes its requests, reserves memory, runs its handler and
+ * encodes its responses.
+ */
 export class ApiMethod {
-  /** Name for metrics and log lines: `NodeService/Status`. */
+  /** Name for metrics and log lines, for example `NodeService/Status`. */
   readonly name: string
   readonly desc: DescMethod
   readonly verb: Verb
   readonly size: MethodSize
   readonly audit: AuditKind | undefined
   readonly waitsForRoom: boolean
-  /** False for gRPC's own services, whose handlers use the messages as they are. */
+  /**
+   * Whether messages are converted to and from plain objects. The handlers of gRPC's built-in
+   * services use them unconverted.
+   */
   readonly #isMapped: boolean
   readonly #record: AnyRecord
 
@@ -96,26 +132,36 @@ export class ApiMethod {
     this.#record = record
   }
 
+  /** Whether the method takes a single request and returns a single response. */
   get isUnary(): boolean {
     return this.desc.methodKind === 'unary'
   }
 
-  /** Whether the client sends any number of messages, and gets one answer. */
+  /**
+   * Whether the method is client-streaming: the client sends any number of messages and gets one
+   * response.
+   */
   get isUpload(): boolean {
     return this.desc.methodKind === 'client_streaming'
   }
 
-  /** The paths of a call before its request is decoded. */
+  /**
+   * The paths to authorize before the request is decoded: everything, unless the method derives its
+   * paths from the request.
+   */
   get firstPaths(): readonly string[] {
     return this.#record.paths === undefined ? EVERYTHING : []
   }
 
-  /** Whether the method changes nothing. */
+  /** Whether the method is declared to have no side effects. */
   get isSafe(): boolean {
     return this.desc.idempotency === MethodOptions_IdempotencyLevel.NO_SIDE_EFFECTS
   }
 
-  /** Returns an answer for {@link toWire}, or a promise of it; for a stream an async iterable. */
+  /**
+   * Authorizes the request's paths and runs the handler. Returns a response to pass to
+   * {@link toWire}, a promise of one, or an async iterable of them for a stream.
+   */
   invoke(received: AnyMessage, call: ApiCall): unknown {
     const plain = (message: object) => fromWire(this.desc.input.name, message)
     const convert = this.isUpload ? (all: never) => map(all, plain) : plain
@@ -127,13 +173,17 @@ export class ApiMethod {
     return this.#runWithRoom(request, call)
   }
 
+  /** Converts a handler's response to its protobuf message. */
   toWire(answer: unknown): AnyMessage {
     const { output } = this.desc
     if (!this.#isMapped) return create(output, answer as never)
     return toWire(output.name, answer as object) as AnyMessage
   }
 
-  /** Answers a unary call whose messages are binary. The bytes of `message` are decoded at once. */
+  /**
+   * Serves a unary call in the binary encoding and returns the encoded response. `message` is
+   * decoded synchronously.
+   */
   async answer(message: Uint8Array, call: ApiCall): Promise<Uint8Array> {
     checkItems(message, this.size)
     const request = this.#decode(message)
@@ -142,7 +192,7 @@ export class ApiMethod {
     return toBinary(this.desc.output, this.toWire(await this.invoke(request, call)))
   }
 
-  /** Runs the method as soon as there is memory for its answer. */
+  /** Runs the handler as soon as memory has been reserved for its response. */
   #runWithRoom(request: AnyMessage, call: ApiCall): unknown {
     const { answerBytes } = this.size
     const bytes = typeof answerBytes === 'number' ? answerBytes : answerBytes(request as never)
@@ -150,7 +200,7 @@ export class ApiMethod {
     if (waiting === undefined) return this.#record.run(request, call)
     const answer = waiting.then(() => this.#record.run(request, call))
     if (this.isUnary) return answer
-    // The stream may be closed before it is read.
+    // Avoid an unhandled rejection if the stream is closed before it is read.
     answer.catch(() => {})
     return laterStream(answer)
   }
@@ -165,10 +215,13 @@ export class ApiMethod {
   }
 }
 
-/** Fields that name what a method changes if it isn't a path. No secret has one of these names. */
+/**
+ * Request fields that identify what a method changes, if that isn't a path. None of these names is
+ * used for a secret.
+ */
 const SUBJECT_FIELDS = ['name', 'node', 'peer', 'id', 'disk', 'cid', 'addr']
 
-/** For the audit log. */
+/** Returns the name of the resource that a request changes, for the audit log. */
 function subjectOf(request: AnyMessage): string {
   const fields = request as unknown as Record<string, unknown>
   const found = SUBJECT_FIELDS.map((name) => fields[name])
@@ -179,6 +232,7 @@ async function* laterStream(answers: Promise<unknown>) {
   yield* (await answers) as AsyncIterable<unknown>
 }
 
+/** Pairs each method of a service definition with its implementation. */
 export function methodsOf<S extends DescService>(
   service: S,
   records: ServiceMethods<S>,

@@ -1,4 +1,4 @@
-/** The API methods with which a dashboard shows the whole cluster. */
+/** API methods that provide a dashboard with a view of the whole cluster. */
 
 import { DpsError } from '../../base/index.js'
 import type { MonitorService } from '../../contract/index.js'
@@ -7,6 +7,10 @@ import type { AlertControl, ClusterMonitor } from '../services.js'
 import type { ServiceMethods } from './methods.js'
 import { LISTING_SIZE } from './sizes.js'
 
+/**
+ * Implements the `MonitorService`: live cluster status, failure simulations and drills, metric
+ * samples and alert channels.
+ */
 export function monitorService(
   monitor: ClusterMonitor,
   alerts: AlertControl,

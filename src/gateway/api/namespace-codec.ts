@@ -5,11 +5,18 @@ import type { Init, ListPathResponse, PathEntry, PutPathRequest } from '../../co
 import type { FileHolders, PathInfo, PutOptions } from '../../drive/index.js'
 import type { PosixAttributes } from '../../metadata/index.js'
 
-/** POSIX attributes to set. Absent ones keep their value, or get the default for a new entry. */
+/**
+ * POSIX attributes to set. An omitted attribute keeps its current value, or gets the default on a
+ * new entry.
+ */
 type NewAttributes = Partial<PosixAttributes>
 
 export type WireAttributes = { [K in keyof NewAttributes]: NewAttributes[K] | undefined }
 
+/**
+ * Converts the options of a `PutPath` request. Zero and empty values are omitted, so that the
+ * defaults apply.
+ */
 export function putOptionsFromWire(request: PutPathRequest): PutOptions & { recursive: boolean } {
   const { recursive, policy, chunkSizeBytes, chunker, forceRead, progressHz } = request
   return {
@@ -24,12 +31,18 @@ export function putOptionsFromWire(request: PutPathRequest): PutOptions & { recu
   }
 }
 
-/** Without a version, the entry is changed whatever its version is. */
+/**
+ * Converts a request's expected version into an option. Without one, the change applies regardless
+ * of the entry's version.
+ */
 export function versionFromWire(version: number | undefined): { version?: number } {
   return version === undefined ? {} : { version }
 }
 
-/** Converts a page of a listing. Files on the same nodes share one placement. */
+/**
+ * Converts one page of a listing to its API message. Files that are stored on the same nodes share
+ * one placement record.
+ */
 export function listedToWire(page: readonly PathInfo[]): Init<ListPathResponse> {
   const placements = new Map<string, { number: number; copies: FileHolders }>()
   const entries = page.map((info) => {
@@ -46,8 +59,8 @@ export function listedToWire(page: readonly PathInfo[]): Init<ListPathResponse> 
 }
 
 /**
- * Sets each field explicitly, because spreading takes several times as long, and a listing has thousands of
- * entries.
+ * Converts a namespace entry to its API message. Each field is set explicitly, because object
+ * spread is several times slower and a listing can have thousands of entries.
  */
 export function pathEntryToWire(info: PathInfo): PathEntry {
   const { mode, uid, gid, mtimeNs, user } = info.attributes
@@ -75,6 +88,7 @@ export function pathEntryToWire(info: PathInfo): PathEntry {
   }
 }
 
+/** Extracts the POSIX attributes that a request sets, omitting those that are undefined. */
 export function attributesFromWire({ mode, uid, gid, mtimeNs }: WireAttributes): NewAttributes {
   return {
     ...(mode !== undefined && { mode }),

@@ -1,4 +1,4 @@
-/** The methods of the API that read and change files and folders by path. */
+/** API methods that read and change files and folders by path. */
 
 import { DpsError } from '../../base/index.js'
 import { parseCid } from '../../content/index.js'
@@ -17,7 +17,7 @@ import {
 import { map, throttleProgress } from './progress.js'
 import { KIB, LISTING_SIZE } from './sizes.js'
 
-/** Default number of results. Nobody reads longer lists. */
+/** Default limit on the number of search results. Users don't read longer lists. */
 const SEARCH_RESULTS = 1000
 
 export interface NamespaceServiceComponents {
@@ -26,6 +26,10 @@ export interface NamespaceServiceComponents {
   copies: Pick<CopiesControl, 'failuresToleratedBy'>
 }
 
+/**
+ * Implements the `NamespaceService`: path operations, listings, search, quotas, stars and the
+ * change feed.
+ */
 export function namespaceService({
   namespace,
   quotas,
@@ -110,7 +114,8 @@ export function namespaceService({
       }),
     },
     putContent: {
-      // Whoever gives a content a path can read it, also if it was private to another folder.
+      // Requires read access to the whole drive, because giving a CID a path makes it readable even
+      // if it was private to another folder.
       verb: 'write',
       sources: topFolder,
       paths: itsPath,
@@ -165,7 +170,8 @@ export function namespaceService({
         const { scope } = call
         const stat = await namespace.stat(path, { ...call.options, stale, at, scope })
         const tolerated = stat.cid && (await copies.failuresToleratedBy(stat.cid, call.options))
-        // Spare copies may be those of somebody else who has the same bytes.
+        // Hide the redundancy from limited callers, because extra copies could reveal that another
+        // user has an identical file.
         const failuresTolerated = scope === undefined || tolerated === -1 ? tolerated : undefined
         const { policy, policyFrom, holders, pendingHolders, notKept, vault } = stat
         return {

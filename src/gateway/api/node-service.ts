@@ -1,4 +1,4 @@
-/** The methods of the API that are about the node itself and its peers. */
+/** API methods for the node itself and its peers. */
 
 import { parseCid } from '../../content/index.js'
 import type { NodeService } from '../../contract/index.js'
@@ -7,9 +7,10 @@ import { healthFor } from '../access/device-privacy.js'
 import type { NodeControl } from '../services.js'
 import { noPaths, type ServiceMethods } from './methods.js'
 
-/** Delay before the node stops, so that the answer to `stop` can still be sent. */
+/** Delay before the node shuts down, so that the response to `stop` can still be sent. */
 const STOP_DELAY_MS = 50
 
+/** Implements the `NodeService`: identity, status, shutdown, swarm connections and diagnostics. */
 export function nodeService(node: NodeControl): ServiceMethods<typeof NodeService> {
   return {
     id: {
@@ -73,12 +74,12 @@ export function nodeService(node: NodeControl): ServiceMethods<typeof NodeServic
         node.findProviders(parseCid(cid), { limit, ...options }),
     },
     provide: {
-      // Lets everybody read the content.
+      // Admins only, because announcing a CID lets anyone read its content.
       verb: 'manage',
       run: ({ cid }, { options }) => node.provide(parseCid(cid), options),
     },
     ping: {
-      // The node would dial any address for the caller.
+      // Admins only, because the node dials whatever address the caller supplies.
       verb: 'manage',
       run: ({ peer, count }, { options }) => node.ping(peer, { count, ...options }),
     },
@@ -89,7 +90,7 @@ export function nodeService(node: NodeControl): ServiceMethods<typeof NodeServic
       },
     },
     listWorkers: {
-      // Errors can name any path.
+      // Admins only, because worker errors can mention any path.
       verb: 'manage',
       async run(_, { options }) {
         return { workers: await node.workers(options) }

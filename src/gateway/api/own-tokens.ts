@@ -1,4 +1,4 @@
-/** Which tokens and links a caller may see, change and end. */
+/** Determines which tokens and links a caller may view, change and revoke. */
 
 import { batches } from '../../base/index.js'
 import { type AccessToken, limitedBy, TOKENS_REMOVED_MAX } from '../../metadata/index.js'
@@ -6,8 +6,9 @@ import type { PeopleControl } from '../services.js'
 import type { ApiCall } from './api-call.js'
 
 /**
- * An admin has all of them, and a person their own. Another token has only itself and its descendants, because a change
- * of anything else would outlive it.
+ * Returns the tokens and links that the caller may manage: all of them for an admin, and their own
+ * for a user. A non-admin token may manage only itself and its descendants, because a change to any
+ * other token would outlive it.
  */
 export async function ownTokens(
   people: Pick<PeopleControl, 'tokens'>,
@@ -21,7 +22,10 @@ export async function ownTokens(
   return tokens.filter(({ id }) => ids.has(id))
 }
 
-/** Returns the folders that a token can read but not change, because they are read-only for its user. */
+/**
+ * Returns the folders that a token can read but not change, because they are read-only for its
+ * user.
+ */
 export function readOnlyPathsOf(
   token: Pick<AccessToken, 'user' | 'role' | 'paths'>,
   people: Pick<PeopleControl, 'user'>,
@@ -30,7 +34,10 @@ export function readOnlyPathsOf(
   return limitedBy(token, user).readOnlyPaths ?? []
 }
 
-/** The id, and those of the tokens that were created with this token or with its descendants. */
+/**
+ * Returns `id` followed by the ids of all tokens that were created with that token, directly or
+ * indirectly.
+ */
 export function withDescendants(id: string, tokens: readonly AccessToken[]): string[] {
   const children = new Map<string, string[]>()
   for (const { id, parent } of tokens) {
@@ -42,11 +49,12 @@ export function withDescendants(id: string, tokens: readonly AccessToken[]): str
 }
 
 /**
- * Ends all tokens and links of a user, except those that the call itself needs.
+ * Revokes all of a user's tokens and links, except the calling token and its ancestors.
  *
- * Call it after the change that ends the user's logins. Before it, a thief could add a token that isn't listed here.
+ * Call this after the change that revokes the user's sessions. Otherwise an attacker with a stolen
+ * session could create a token after the list has been read.
  *
- * @returns how many have ended
+ * @returns the number of tokens and links revoked
  */
 export async function endTokensOf(
   user: string,
@@ -64,7 +72,8 @@ export async function endTokensOf(
   ) {
     ended.delete(kept.id)
   }
-  // Without the caller's credential, which the first change has checked, and may have ended.
+  // Omit the caller's credential, because the preceding change has already checked it and may have
+  // revoked it.
   for await (const ids of batches([...ended.keys()], TOKENS_REMOVED_MAX)) {
     await people.change({ type: 'removeTokens', ids }, { signal, actor })
   }

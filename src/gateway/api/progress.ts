@@ -1,4 +1,7 @@
-/** Passes at most `hz` progress events per second (none for 0), and all other events. */
+/**
+ * Throttles progress events to at most `hz` per second, or drops them all if `hz` is 0. Other
+ * events pass through.
+ */
 export async function* throttleProgress<T extends { type: string }>(
   events: AsyncIterable<T>,
   hz: number,
@@ -15,6 +18,7 @@ export async function* throttleProgress<T extends { type: string }>(
   }
 }
 
+/** Yields the result of applying `convert` to each item of an async iterable. */
 export async function* map<T, U>(
   items: AsyncIterable<T>,
   convert: (item: T) => U,

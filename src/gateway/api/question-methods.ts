@@ -1,4 +1,7 @@
-/** The methods of `DeviceService` by which a pair asks about a mass change, and a person answers for all computers. */
+/**
+ * The `DeviceService` methods with which a sync pair asks for confirmation of a mass change, and a
+ * user answers for all computers.
+ */
 
 import { randomBytes } from 'node:crypto'
 import { DpsError } from '../../base/index.js'
@@ -22,10 +25,14 @@ type QuestionMethods = Pick<
   'askQuestion' | 'listQuestions' | 'answerQuestion' | 'readAnswers'
 >
 
-/** The fingerprints, and a hundred long paths. */
+/** Maximum size, in bytes, of a question: enough for the fingerprints and a hundred long paths. */
 const QUESTION_BYTES_MAX = 320 * KIB
 
-/** The id of the device or node whose pairs the caller speaks for. @throws PERMISSION_DENIED if there is none */
+/**
+ * Returns the id of the device or node whose sync pairs the caller represents.
+ *
+ * @throws PERMISSION_DENIED if the caller is neither a device nor the node's owner
+ */
 export function computerOf(
   principal: Principal,
   { people, devices }: Omit<QuestionComponents, 'questions'>,
@@ -36,6 +43,10 @@ export function computerOf(
   throw new DpsError('PERMISSION_DENIED', `${name} is no device`)
 }
 
+/**
+ * Implements the methods that ask, list and answer questions about mass changes, and that return
+ * the answers to sync pairs.
+ */
 export function questionMethods(components: QuestionComponents): QuestionMethods {
   const { people, questions } = components
   const visible = async (call: ApiCall) => {
@@ -47,7 +58,8 @@ export function questionMethods(components: QuestionComponents): QuestionMethods
   }
   return {
     askQuestion: {
-      // Also for read-only devices, which ask before they remove their own copies.
+      // Read-only devices may ask too, because they need confirmation before deleting their local
+      // copies.
       verb: 'read',
       paths: ({ path, places }) => [path, ...places.map((place) => place.path)],
       isScoped: true,
@@ -76,7 +88,7 @@ export function questionMethods(components: QuestionComponents): QuestionMethods
       },
     },
     answerQuestion: {
-      // The command checks the paths, and that the caller is a person.
+      // The command itself checks the paths, and that the caller is a human user.
       verb: 'write',
       paths: noPaths,
       async run({ id, choice }, call) {

@@ -1,4 +1,4 @@
-/** The API methods for the access keys of S3 programs, and for public buckets. */
+/** API methods for S3 access keys and public buckets. */
 
 import { DpsError } from '../../base/index.js'
 import type { S3Service } from '../../contract/index.js'
@@ -7,7 +7,7 @@ import { isInScope, leadsToScope, type User } from '../../metadata/index.js'
 import type { PeopleControl, S3KeyControl } from '../services.js'
 import type { ServiceMethods } from './methods.js'
 
-/** AWS's first region, which all S3 programs know. */
+/** The region that the node reports. It is AWS's original region, which every S3 client knows. */
 export const S3_REGION = 'us-east-1'
 
 export interface S3ServiceComponents {
@@ -16,7 +16,11 @@ export interface S3ServiceComponents {
   people: Pick<PeopleControl, 'user' | 'catchUp'>
 }
 
-/** @param endpoint returns the address for S3 programs */
+/**
+ * Implements the `S3Service`, which manages access keys and public buckets.
+ *
+ * @param endpoint returns the endpoint URL for S3 clients
+ */
 export function s3Service(
   { s3Keys: keys, buckets, people }: S3ServiceComponents,
   endpoint: () => string,
@@ -77,7 +81,12 @@ export function s3Service(
   }
 }
 
-/** Refuses a key that could access nothing. The commit reports an unknown user. @throws INVALID_ARGUMENT */
+/**
+ * Rejects an S3 key whose path the user can't access. An unknown user is left for the commit to
+ * report.
+ *
+ * @throws INVALID_ARGUMENT if the key could not access anything
+ */
 function checkSharesFolder(user: User | undefined, path: string): void {
   if (user === undefined || leadsToScope(user.paths, path)) return
   throw new DpsError('INVALID_ARGUMENT', `${user.name} has no access to ${path.slice(0, 200)}`)

@@ -1,4 +1,4 @@
-/** All methods of the API, with the services behind them. */
+/** Assembles all API methods from the services that implement them. */
 
 import type { Clock } from '../../base/index.js'
 import {
@@ -75,11 +75,15 @@ import { vaultService } from './vault-service.js'
 import { versionsService } from './versions-service.js'
 
 export interface Services extends ContentServiceComponents {
-  /** The cluster's time. @default this machine's */
+  /**
+   * The cluster's clock.
+   *
+   * @default this machine's clock
+   */
   clock?: Clock
   node: NodeControl
   cluster: ClusterControl
-  /** Signs certificates for connections of other machines. */
+  /** Signs the certificates for connections from other machines. */
   authorities: AuthorityControl
   namespace: NamespaceFiles
   uploads: ResumableUploads
@@ -111,6 +115,7 @@ export interface Services extends ContentServiceComponents {
   audit?: AuditLog
 }
 
+/** Builds the list of all API methods, including the gRPC health and reflection services. */
 export function apiMethods(
   services: Services & { limits: LoginLimits; appLogins: AppLogins },
   addresses: NodeAddresses,

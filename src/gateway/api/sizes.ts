@@ -1,4 +1,4 @@
-/** The size of a method's request, and the memory that it needs. */
+/** Request size limits and memory reservations of API methods. */
 import { BinaryReader } from '@bufbuild/protobuf/wire'
 import { DpsError } from '../../base/index.js'
 import { CALL_BYTES_MAX } from '../../contract/index.js'
@@ -8,17 +8,20 @@ export const KIB = 1024
 export const MIB = 1024 * KIB
 
 export interface MethodSize<Request = never> {
-  /** Largest size of a request message. As JSON, it may be half as large again. */
+  /** Maximum size, in bytes, of a request message. A JSON request may be 50% larger. */
   readonly requestBytesMax: number
-  /** Largest number of fields and list items in it. Two bytes can make an object, so its size is no bound. */
+  /**
+   * Maximum number of fields and list items in a request. The size limit alone doesn't bound
+   * memory, because two bytes can encode an object.
+   */
   readonly itemsMax: number
-  /** Memory for the work, without that for the request. */
+  /** Memory, in bytes, to reserve for processing the call, excluding the request itself. */
   readonly workBytes: number
-  /** Memory for the answer, or for one message of a stream. */
+  /** Memory, in bytes, to reserve for the response, or for one message of a stream. */
   readonly answerBytes: number | ((request: Request) => number)
 }
 
-/** For methods that name no other sizes. */
+/** Limits for methods that don't specify their own. */
 export const DEFAULT_SIZE: MethodSize = {
   requestBytesMax: CALL_BYTES,
   itemsMax: 1024,
@@ -26,15 +29,15 @@ export const DEFAULT_SIZE: MethodSize = {
   answerBytes: 0,
 }
 export const LISTING_SIZE = { answerBytes: LISTING_BYTES }
-/** For hashing a password. */
+/** Memory reservation for methods that hash a password. */
 export const SCRYPT_SIZE = { workBytes: 32 * MIB }
 export const WRITTEN_SIZE = { requestBytesMax: CALL_BYTES_MAX }
 
 /**
- * Counts the fields of a binary message without decoding them. No request has lists within lists, or a packed list of
- * numbers.
+ * Checks the number of fields in a binary message without decoding it. Counting top-level fields is
+ * enough, because no request has nested lists or packed lists of numbers.
  *
- * @throws RESOURCE_EXHAUSTED
+ * @throws RESOURCE_EXHAUSTED if there are more than `itemsMax` fields
  */
 export function checkItems(message: Uint8Array, { itemsMax }: MethodSize): void {
   if (message.byteLength <= 2 * itemsMax) return
@@ -46,16 +49,21 @@ export function checkItems(message: Uint8Array, { itemsMax }: MethodSize): void 
       reader.skip(type, field)
     }
   } catch {
-    // The decoder fails at the same place.
+    // Ignore the error, because the decoder will fail at the same position.
   }
   if (items > itemsMax) throw tooManyItems(itemsMax)
 }
 
-/** What precedes the values of JSON. */
+/**
+ * The characters that can start an item in JSON. Counting them approximates the number of values.
+ */
 const JSON_MARKS = Buffer.from('{[,')
 const FIELDS_OF_ITEM = 10
 
-/** Like {@link checkItems}, for JSON. */
+/**
+ * Checks the approximate number of items in a JSON message without parsing it. See
+ * {@link checkItems}.
+ */
 export function checkJsonItems(message: Uint8Array, { itemsMax }: MethodSize): void {
   const bytes = Buffer.from(message.buffer, message.byteOffset, message.byteLength)
   let left = FIELDS_OF_ITEM * itemsMax
@@ -68,6 +76,7 @@ export function checkJsonItems(message: Uint8Array, { itemsMax }: MethodSize): v
   }
 }
 
+/** Creates the RESOURCE_EXHAUSTED error for a message that exceeds `bytesMax`. */
 export function tooLarge(bytesMax: number): DpsError {
   return new DpsError('RESOURCE_EXHAUSTED', `message size is larger than ${bytesMax}`)
 }

@@ -1,4 +1,4 @@
-/** The methods of the API for clients that keep a local folder and a folder of the cluster equal. */
+/** API methods for clients that sync a local folder with a folder of the drive. */
 
 import { DpsError, toDpsError, withDeadline } from '../../base/index.js'
 import { DIGEST_BYTES, formatCid } from '../../content/index.js'
@@ -30,6 +30,10 @@ export interface SyncServiceComponents {
   audit?: AuditLog
 }
 
+/**
+ * Implements the `SyncService`: folder checks, batched changes and reads, chunk and draft listings,
+ * and file hashes.
+ */
 export function syncService({
   namespace,
   setBacks,
@@ -43,7 +47,8 @@ export function syncService({
       async run({ path, seen, withHealth }, { options, scope, principal }) {
         const checking = { ...options, scope, seen }
         const { folder, ...rest } = await namespace.sync.checkFolder(path, checking)
-        // A set-back makes the apps of all people merge, so the caller must have the right to change all files.
+        // Recording a rollback makes every user's sync client merge, so only a caller who can write
+        // to all files is trusted to report one.
         const isTrusted = writeScopeOf(principal).hasTree('/')
         const sharedIndex =
           rest.isInPast || rest.isForgotten
@@ -59,11 +64,12 @@ export function syncService({
       },
     },
     applyChanges: {
-      // It checks the paths of each change or file, so that one that is refused fails alone.
+      // The handler authorizes each change or file separately, so that a denied item doesn't fail
+      // the whole batch.
       verb: 'write',
       paths: noPaths,
       waitsForRoom: true,
-      // 4 MiB of data, and the paths of 1,000 changes.
+      // Enough for 4 MiB of data plus the paths of 1,000 changes.
       size: { requestBytesMax: 6 * MIB, workBytes: UPLOAD_BYTES },
       async run({ pass, seen, changes }, call) {
         const { allowed, merge } = checkEach(changes, changeFromWire, call, log)
@@ -76,7 +82,8 @@ export function syncService({
       // See applyChanges.
       verb: 'read',
       paths: noPaths,
-      // The bytes, and the message that contains them.
+      // The response needs memory twice: once for the data and once for the message that contains
+      // it.
       size: { requestBytesMax: 2 * MIB, answerBytes: 8 * MIB },
       async run({ files }, call) {
         const { allowed, merge } = checkEach(files, (file) => file, call, log)
@@ -110,7 +117,7 @@ export function syncService({
       size: LISTING_SIZE,
       async *run({ path, name, sizeBytes, mtimeNs }, call) {
         const draft = { name, mtimeNs: ifReader(call, mtimeNs) }
-        // Only the digests stay in memory while the client reads.
+        // Keep only the digests in memory while the client reads the listing.
         const listing = namespace.uploads
           .listDraft(path, { sizeBytes, draft, party: call.limitedParty }, call.options)
           .then(({ token, chunks }) => {
@@ -129,7 +136,8 @@ export function syncService({
       size: { workBytes: 4 * MIB },
       async *run({ sizeBytes, ...file }, { options }) {
         const { cid, sha256 } = await namespace.sync.hash(file, { ...options, sizeBytes })
-        // The bytes may have come from this node's cache, which can drop them at any time.
+        // The data may have come from this node's cache, which can evict it at any time, so check
+        // that the cluster can still read it.
         const unreadable = await copies.whyUnreadable(cid)
         if (unreadable) throw unreadable.error
         yield { sha256 }
@@ -146,15 +154,20 @@ export function syncService({
   }
 }
 
-/** The time by which an upload finds the file at its path. That reveals the file's digests, so the caller must be a reader. */
+/**
+ * Returns `mtimeNs` if the caller has read access, and undefined otherwise. An upload uses this
+ * time to match the existing file at its path, which reveals that file's digests.
+ */
 export function ifReader({ principal }: ApiCall, mtimeNs: bigint | undefined): bigint | undefined {
   return principal.verbs.has('read') ? mtimeNs : undefined
 }
 
 /**
- * Checks the fields and rights of each item by itself. The audit log gets the first refusal.
+ * Validates and authorizes each item separately. Only the first denial is recorded in the audit
+ * log.
  *
- * @returns `merge`: puts the errors of the other items between the results of the allowed ones
+ * @returns the `allowed` items, and a `merge` function that interleaves their results with the
+ *   errors of the other items in the original order
  */
 function checkEach<W, T extends { path: string; to?: string }>(
   items: readonly W[],
@@ -193,6 +206,10 @@ function changeFromWire({ kind, to, toParentId, ...change }: WireChange): SyncCh
   return { ...change, kind, ...(kind === 'move' && { to, toParentId }) }
 }
 
+/**
+ * Converts the outcomes of a batch of changes to the API response, with errors in the form that the
+ * caller may see.
+ */
 export async function appliedToWire(
   applied: AppliedChanges,
   call: ApiCall,
@@ -206,7 +223,10 @@ export async function appliedToWire(
   return { ...applied, outcomes: await Promise.all(outcomes) }
 }
 
-/** Explains errors as those of whole calls are explained. Each one only once, because all files of a write may share it. */
+/**
+ * Returns a function that converts an item's error in the same way as the error of a whole call.
+ * Results are cached, because all files of a write may share one error.
+ */
 function failuresToWire(call: ApiCall) {
   const explained = new Map<DpsError, unknown>()
   return async (error: DpsError): Promise<SyncFailure> => {

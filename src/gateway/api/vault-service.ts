@@ -1,4 +1,4 @@
-/** The API methods for vaults. */
+/** API methods for managing vaults. */
 
 import { DpsError, delay } from '../../base/index.js'
 import { formatCid, parseCid } from '../../content/index.js'
@@ -11,6 +11,10 @@ import type { ServiceMethods } from './methods.js'
 
 const PROGRESS_EVERY_MS = 500
 
+/**
+ * Implements the `VaultService`: configuring vaults, running their tasks and rebuilding a cluster
+ * from one.
+ */
 export function vaultService(
   vaults: VaultControl,
   setup: VaultSetupControl,
@@ -51,7 +55,7 @@ export function vaultService(
       run: ({ name }, call) => setup.remove(name, call.options).then(nothing),
     },
     takeOverVault: {
-      // It lets the node read any folder of its machine.
+      // Requires `local`, because the caller could make the node read any folder on its machine.
       verb: 'local',
       run: ({ name, words, options, force }, call) =>
         setup.takeOver(name, words, changesOf(options), { ...call.options, force }).then(nothing),
@@ -101,10 +105,11 @@ export function vaultService(
 }
 
 /**
- * A stolen login of an admin must not move the only copies of files to a store of its own, lock objects for a year, or
- * take folders out of a backup.
+ * Restricts a dangerous vault operation to the node's owner. An attacker with a stolen admin login
+ * must not be able to move the only copies of files to their own storage, lock objects for a year,
+ * or exclude folders from a backup.
  *
- * @throws PERMISSION_DENIED unless the caller has the token of this node
+ * @throws PERMISSION_DENIED unless the caller authenticated with this node's own token
  */
 export function checkOwnToken({ principal }: ApiCall, what: string): void {
   if (principal.verbs.has('local')) return

@@ -1,4 +1,4 @@
-/** The methods of the API that list and restore past versions. */
+/** API methods that list and restore earlier versions of files. */
 
 import { type Clock, DpsError, systemClock } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
@@ -11,6 +11,7 @@ import { itsPath, type ServiceMethods, topFolder } from './methods.js'
 import { versionFromWire } from './namespace-codec.js'
 import { LISTING_SIZE } from './sizes.js'
 
+/** Implements the `VersionsService`: version history, trash, restore, undo and undo windows. */
 export function versionsService(
   past: VersionFiles,
   clock: Clock = systemClock,
@@ -68,7 +69,8 @@ export function versionsService(
       },
     },
     emptyTrash: {
-      // The method lets only admins take files out of sealed states, and people with a few folders only make room under a quota.
+      // The handler applies further checks: only admins may drop files from sealed states, and
+      // users limited to certain folders may empty the trash only under a quota.
       verb: 'write',
       paths: ({ path }) => [path || '/'],
       audit: 'stepwise',
@@ -76,7 +78,8 @@ export function versionsService(
         const { principal, options } = call
         const writable = writeScopeOf(principal)
         const isLimited = !writable.hasTree('/')
-        // Otherwise the stolen token of one folder could empty its trash. Under a quota, people must be able to make room.
+        // A stolen token for one folder must not be able to empty that folder's trash. The
+        // exception is a folder with a quota, where users need a way to free up space.
         if (isLimited && !(await past.hasQuota(path, options))) {
           authorise(principal, { verb: 'write', paths: EVERYTHING, isRecursive: true })
         }
@@ -95,7 +98,8 @@ export function versionsService(
         const keepsSealed = keepHistory || !mayForce
         if (dryRun) {
           const plan = { mayForce, ...(await past.planEmpty({ ...selection, keepsSealed })) }
-          // What sealed states would lose depends on whether other folders have the same contents.
+          // Hide the effect on sealed states from limited callers, because it depends on whether
+          // other folders have identical files.
           return isLimited ? plan : { ...plan, sealed: await past.sealedInTrash(selection) }
         }
         const sealed = force ? 'drop' : keepsSealed ? 'keep' : undefined

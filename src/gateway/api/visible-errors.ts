@@ -1,9 +1,14 @@
-/** Errors as callers with few rights get them: without paths and figures that they may not see. */
+/**
+ * Redacts errors for callers with limited rights, removing paths and numbers that they may not see.
+ */
 import { DpsError, type ErrorCode } from '../../base/index.js'
 import { isAnonymous } from '../access/principal.js'
 import type { ApiCall } from './api-call.js'
 
-/** What guests get in place of messages that may name the shared folder, or one above it. */
+/**
+ * Generic messages for guests. They replace messages that could mention the shared folder or one of
+ * its ancestors.
+ */
 const FOR_GUESTS: Partial<Record<ErrorCode, string>> = {
   ABORTED: 'the file was changed meanwhile',
   ALREADY_EXISTS: 'there is a file with this name already',
@@ -16,7 +21,9 @@ const FOR_GUESTS: Partial<Record<ErrorCode, string>> = {
   UNAVAILABLE: 'the drive can’t do this now',
 }
 
-/** For callers who may not read everything. */
+/**
+ * Returns a version of the error that is safe to show to a caller who can't read the whole drive.
+ */
 export function visibleError(
   error: DpsError,
   { principal, isPublic }: Pick<ApiCall, 'principal' | 'isPublic'>,
@@ -24,7 +31,7 @@ export function visibleError(
   const { code, reason } = error
   const instead = (message: string, hint?: string) =>
     new DpsError(code, message, { reason, ...(hint && { hint }) })
-  // That of another node says how many bytes are free.
+  // A disk-full error from another node would reveal how many bytes are free.
   if (reason === 'DISK_FULL') return instead('a disk is full', 'ask an admin to free space')
   if (reason === 'OVERFLOW_AWAY')
     return instead('a disk is full, and no room can be made now', 'try again later')

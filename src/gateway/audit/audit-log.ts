@@ -1,9 +1,11 @@
 /**
- * Records the changes that were made through this node, and the attempts that it has refused, with the person and the
- * address. Lists them together with the changes of rights and members, which the cluster records (`metadata/audit`).
+ * Records the changes made through this node and the requests that it denied, each with the user
+ * and the network address. Listings merge these entries with the permission and membership changes
+ * that the cluster records (`metadata/audit`).
  *
- * Both are on the disk of this node, in files of limited size, so nobody can fill the disk by trying. Refused
- * attempts and anonymous changes have files of their own, so they can't displace the changes of people and programs.
+ * The entries are stored on this node's disk in files of bounded size, so that repeated attempts
+ * can't fill the disk. Denied requests and anonymous changes have separate files, so that they
+ * can't push out the changes of authenticated users and programs.
  */
 import { join } from 'node:path'
 import {
@@ -17,13 +19,16 @@ import type { AuditRecord } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
 import { BoundedLog } from './bounded-log.js'
 
-/** About 250,000 changes. */
+/** Maximum size, in bytes, of the change log, which is enough for about 250,000 changes. */
 const CHANGES_BYTES_MAX = 64 * 1024 * 1024
 const ANONYMOUS_BYTES_MAX = 16 * 1024 * 1024
 const REFUSED_BYTES_MAX = 8 * 1024 * 1024
-/** Equal attempts within this time are counted together. */
+/** Time window within which identical denied requests are aggregated into a count. */
 const COUNTED_MS = 60_000
-/** So many different attempts are counted at a time. Further ones are counted as one, without their sender. */
+/**
+ * Maximum number of distinct denied requests to aggregate at a time. Additional ones are lumped
+ * together without their sender.
+ */
 const ATTEMPTS_MAX = 1000
 const TEXT_CHARACTERS_MAX = 1024
 const PATHS_MAX = 8
@@ -37,35 +42,49 @@ export interface AuditedCall {
   /** The name of the call, for example `NamespaceService/RemovePath`. */
   method: string
   paths: readonly string[]
-  /** The name of a user, a node or another thing that has no path. Empty if the call has paths. */
+  /** Name of the affected user, node or other pathless resource. Empty if the call has paths. */
   subject: string
   code: 'OK' | ErrorCode
   requestId: string
-  /** Set if the log of the cluster has the same change. It is listed only if that entry was displaced. */
+  /**
+   * Set if the cluster's audit log records the same change. This entry is then listed only once the
+   * cluster's entry has been evicted.
+   */
   callId?: string | undefined
 }
 
 export interface AuditEntry extends AuditedCall {
-  /** Microseconds since the epoch. Unique on this node. */
+  /** Time of the entry in microseconds since the epoch. It is unique on this node. */
   timeUs: number
-  /** How many further equal attempts were refused, or further pieces a change had. */
+  /**
+   * Number of additional identical requests that were denied, or of additional parts that a change
+   * had.
+   */
   count?: number
-  /** Only for entries of the cluster: the node through which the change was made. */
+  /**
+   * The node through which the change was made. Set only for entries from the cluster's audit log.
+   */
   node?: { name: string; peerId: string }
 }
 
 export interface AuditFilter {
-  /** Only entries before this `timeUs`. Pass that of the last entry to get the next page. */
+  /**
+   * Selects entries before this time. To get the next page, pass the `timeUs` of the last entry.
+   */
   beforeUs?: number | undefined
-  /** Only entries from this time on, in milliseconds since the epoch. */
+  /** Selects entries at or after this time, in milliseconds since the epoch. */
   sinceMs?: number
-  /** Only entries of this user, and of the user's tokens. */
+  /** Selects the entries of this user, including those of the user's tokens. */
   who?: string
-  /** Only this path, and paths below it. */
+  /** Selects entries for this path or any path below it. */
   path?: string
-  /** Only refused attempts. */
+  /** Selects only denied requests. */
   isRefused?: boolean
-  /** @default 1000, which is also the maximum */
+  /**
+   * Maximum number of entries to return.
+   *
+   * @default 1000, which is also the upper limit
+   */
   limit?: number
 }
 
@@ -74,22 +93,30 @@ export interface AuditLogComponents {
   log: Log
 }
 
+/**
+ * This node's audit log, which keeps separate bounded logs for changes, anonymous changes and
+ * denied requests.
+ */
 export class AuditLog {
   readonly serviceId = 'audit'
   readonly #clock: WallClock
   readonly #changes: BoundedLog
   readonly #anonymous: BoundedLog
   readonly #refused: BoundedLog
-  /** Attempts of the last minute, with their number after the first one. */
+  /** Denied requests from the last minute, each with the number of times that it was repeated. */
   readonly #attempts = new Map<string, { call: AuditedCall; untilMs: number; more: number }>()
   #lastUs = 0
 
-  /** @param dir the folder for its files, which have one JSON object in each line */
+  /**
+   * Creates an audit log that writes JSON Lines files.
+   *
+   * @param dir the directory for the log files
+   */
   constructor({ clock, log }: AuditLogComponents, dir: string) {
     this.#clock = clock
     let failedMs = Number.NEGATIVE_INFINITY
     const onError = (error: unknown) => {
-      // A full disk would otherwise cause a line for each call.
+      // Rate-limit the warning, because a full disk would otherwise log one for every call.
       if (Math.abs(clock.now() - failedMs) > COUNTED_MS)
         log.warn({ err: error }, 'audit entries are lost')
       failedMs = clock.now()
@@ -108,22 +135,23 @@ export class AuditLog {
     })
   }
 
+  /** Writes the pending repeat counts and waits until all entries have been written. */
   async stop(): Promise<void> {
     this.#writeCounts(Number.POSITIVE_INFINITY)
     await Promise.all([this.#changes, this.#anonymous, this.#refused].map((log) => log.settled()))
   }
 
-  /** Records a change, or a change that has failed. */
+  /** Records a change, whether it succeeded or failed. */
   change(call: AuditedCall): void {
     this.#changes.append(this.#lineOf(limited(call)))
   }
 
-  /** Records a change that somebody has made without a key, in a public bucket. */
+  /** Records a change that was made to a public bucket without an access key. */
   changeAnonymously(call: AuditedCall): void {
     this.#anonymous.append(this.#lineOf(limited(call)))
   }
 
-  /** Records a refused attempt. Equal attempts within the next minute are only counted. */
+  /** Records a denied request. Identical requests during the next minute are only counted. */
   refuse(refused: AuditedCall): void {
     const given = limited(refused)
     const nowMs = this.#clock.now()
@@ -141,9 +169,10 @@ export class AuditLog {
   }
 
   /**
-   * The newest entries first.
+   * Returns one page of the entries that match the filter, newest first, merged with the cluster's
+   * entries.
    *
-   * @param records all entries of the cluster, the newest first
+   * @param records all entries of the cluster's audit log, newest first
    */
   async list(
     filter: AuditFilter = {},
@@ -167,18 +196,21 @@ export class AuditLog {
       .slice(0, limit)
   }
 
-  /** Writes how often attempts were repeated, if their minute has passed. */
+  /** Writes the repeat counts of denied requests whose aggregation window has ended. */
   #writeCounts(nowMs: number): void {
-    // The oldest are first.
+    // The map iterates from oldest to newest.
     for (const [key, { call, untilMs, more }] of this.#attempts) {
-      // The second comparison fails after the clock was set back.
+      // The second comparison fails if the clock has jumped backwards.
       if (untilMs > nowMs && untilMs <= nowMs + COUNTED_MS) return
       this.#attempts.delete(key)
       if (more > 0) this.#refused.append(this.#lineOf(call, more))
     }
   }
 
-  /** Later than the last entry, unless the clock was set back. */
+  /**
+   * Returns the current time in microseconds. It is later than the last entry's time, unless the
+   * clock has jumped backwards.
+   */
   #nowUs(): number {
     const nowUs = this.#clock.now() * 1000
     const isSetBack = nowUs < this.#lastUs - CLOCK_TOLERANCE_MS * 1000
@@ -197,7 +229,10 @@ function keyOf({ who, from, method, subject, code }: AuditedCall): string {
   return JSON.stringify([who, from, method, subject, code])
 }
 
-/** The sender chooses these texts, and attempts stay in memory for a while. */
+/**
+ * Truncates a call's subject and paths and redacts secrets. The sender controls these strings, and
+ * denied requests stay in memory for a while.
+ */
 function limited({ paths, subject, ...call }: AuditedCall): AuditedCall {
   return {
     ...call,
@@ -208,11 +243,15 @@ function limited({ paths, subject, ...call }: AuditedCall): AuditedCall {
 
 function shortened(text: string): string {
   if (text.length <= TEXT_CHARACTERS_MAX) return text
-  // A part of a string would keep the whole string in memory.
+  // Copy the text, because a slice would keep the whole string in memory.
   return `${Buffer.from(text.slice(0, TEXT_CHARACTERS_MAX)).toString()}…`
 }
 
-/** @param endUs all entries were written before this time */
+/**
+ * Returns the newest entries of one log that match the filter, newest first.
+ *
+ * @param endUs a time before which all entries were written
+ */
 async function newest(
   log: BoundedLog,
   filter: AuditFilter & { limit: number; isWanted(entry: AuditEntry): boolean },
@@ -226,7 +265,7 @@ async function newest(
       await turn()
       const entry = entryOf(line)
       if (entry === undefined) continue
-      // An entry from a clock that was ahead gets the latest possible time, so that the pages stay in order.
+      // Clamp the time of an entry written while the clock was ahead, so that pages stay in order.
       entry.timeUs = Math.min(entry.timeUs, laterUs - 1)
       laterUs = entry.timeUs
       if (filter.sinceMs !== undefined && entry.timeUs < filter.sinceMs * 1000) return found
@@ -237,11 +276,14 @@ async function newest(
   return found
 }
 
-/** Gives each record a time of its own, in the order of the log, so that pages can continue at any entry. */
+/**
+ * Converts the cluster's audit records to entries. Each gets a unique time in log order, so that a
+ * page can continue from any entry.
+ */
 function entriesOf(records: readonly AuditRecord[]): AuditEntry[] {
   let laterUs = Number.POSITIVE_INFINITY
   return records.map(({ timeMs, who, from, action, subject, path, callId, more, ...record }) => {
-    // Local entries of the same millisecond count up from its beginning.
+    // Use the end of the millisecond, because local entries count up from its start.
     laterUs = Math.min(timeMs * 1000 + 999, laterUs - 1)
     return {
       timeUs: laterUs,
@@ -259,7 +301,9 @@ function entriesOf(records: readonly AuditRecord[]): AuditEntry[] {
   })
 }
 
-/** Returns undefined for a line that was written only in part. */
+/**
+ * Parses one line of the log. Returns undefined if the line is empty or was only partly written.
+ */
 function entryOf(line: string): AuditEntry | undefined {
   try {
     return line === '' ? undefined : JSON.parse(line)

@@ -1,20 +1,32 @@
-/** Lines in files of limited size. When they are full, the oldest lines are deleted. */
+/**
+ * An append-only log of text lines with a bounded total size. When it is full, the oldest lines are
+ * deleted.
+ */
 import { appendFile, mkdir, open, readdir, readFile, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Batcher, DpsError } from '../../base/index.js'
 
 export interface BoundedLogInit {
   dir: string
-  /** All files together. */
+  /** Maximum total size, in bytes, of all log files. */
   bytesMax: number
-  /** Called when lines could not be written, for example on a full disk. They are lost. */
+  /**
+   * Called when lines could not be written, for example because the disk is full. Those lines are
+   * lost.
+   */
   onError(error: unknown): void
 }
 
 const FILES = 8
-/** If the disk is slower than this, further lines are lost. */
+/**
+ * Maximum number of characters waiting to be written. If the disk falls further behind, new lines
+ * are dropped.
+ */
 const WAITING_CHARACTERS_MAX = 4 * 1024 * 1024
-/** The least time between two writes, because each one opens the file. A crash may lose the lines of this time. */
+/**
+ * Minimum interval between writes, because each write opens the file. A crash may lose the lines
+ * from this interval.
+ */
 const PAUSE_MS = 100
 const NAME = /^\d{10}\.jsonl$/
 
@@ -23,6 +35,10 @@ interface CurrentFile {
   bytes: number
 }
 
+/**
+ * Appends lines in batches to a rotating set of files, deleting the oldest file to stay within the
+ * size limit.
+ */
 export class BoundedLog {
   readonly #init: BoundedLogInit
   readonly #batcher = new Batcher<{ line: string }, undefined>({
@@ -38,7 +54,7 @@ export class BoundedLog {
     this.#init = init
   }
 
-  /** Writes the line soon. The caller doesn't wait for the disk. */
+  /** Queues a line for writing and returns without waiting for the disk. */
   append(line: string): void {
     if (this.#waitingCharacters > WAITING_CHARACTERS_MAX) {
       this.#init.onError(new DpsError('RESOURCE_EXHAUSTED', 'the disk is too slow'))
@@ -48,18 +64,18 @@ export class BoundedLog {
     this.#lastWritten = this.#batcher.add({ line })
   }
 
-  /** Resolves when all lines are in a file. */
+  /** Writes the queued lines without further delay, and resolves when that write has finished. */
   async settled(): Promise<void> {
     this.#pausedUntilMs = 0
     this.#batcher.wake()
     await this.#lastWritten
   }
 
-  /** The lines of one file after the other, the newest first. */
+  /** Yields the lines of one file at a time. Both files and lines are ordered newest first. */
   async *newestFirst(): AsyncGenerator<string[]> {
     await this.settled()
     for (const name of (await this.#names()).reverse()) {
-      // The file may have been deleted meanwhile.
+      // The file may have been rotated out since it was listed.
       const text = await readFile(join(this.#init.dir, name), 'utf8').catch(() => '')
       yield text.split('\n').reverse()
     }
@@ -95,12 +111,13 @@ export class BoundedLog {
     if (name === undefined) return { number: 1, bytes: 0 }
     const number = Number.parseInt(name, 10)
     const path = join(dir, name)
-    // After a crash or on a full disk, the last line may be incomplete.
+    // Start a new file if the last line is incomplete, which can happen after a crash or on a full
+    // disk.
     if (!(await endsWithLine(path))) return { number: number + 1, bytes: 0 }
     return { number, bytes: (await stat(path)).size }
   }
 
-  /** The names of the files, the oldest first. */
+  /** Returns the names of the log files, oldest first. */
   async #names(): Promise<string[]> {
     const names = await readdir(this.#init.dir).catch(() => [])
     return names.filter((name) => NAME.test(name)).sort()

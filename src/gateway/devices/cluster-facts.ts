@@ -1,4 +1,4 @@
-/** What a node tells devices about itself and its cluster. */
+/** The information that a node reports to devices about itself and its cluster. */
 import { DEVICE_ADDRS_MAX, DEVICE_NODES_MAX, type KnownNode } from '../../contract/index.js'
 import type { Cluster, ClusterMembers } from '../../metadata/index.js'
 import { parseIp } from '../../parsing/index.js'
@@ -6,10 +6,14 @@ import { parseIp } from '../../parsing/index.js'
 export interface ClusterFactsComponents {
   cluster: Pick<Cluster, 'brief' | 'failure'>
   members: Pick<ClusterMembers, 'records' | 'isMember'>
-  /** This node. Its addresses may end with its peer id. */
+  /** This node's identity and addresses. The addresses may end with its peer id. */
   self: { peerId: string; name(): string; addrs(): readonly string[] }
 }
 
+/**
+ * Provides the current cluster id, quorum state and member addresses for the notices sent to
+ * devices.
+ */
 export class ClusterFacts {
   readonly #components: ClusterFactsComponents
 
@@ -17,23 +21,28 @@ export class ClusterFacts {
     this.#components = components
   }
 
+  /** Id of the cluster that this node belongs to. */
   get clusterId(): string {
     return this.#components.cluster.brief().id
   }
 
-  /** Whether this node knows a leader, is still a member, and its replica has not failed. */
+  /** Whether this node knows a leader, is still a member, and has a working replica. */
   get hasQuorum(): boolean {
     const { cluster } = this.#components
     const { leader, role } = cluster.brief()
     return leader !== undefined && role !== 'removed' && cluster.failure === undefined
   }
 
+  /** Whether this node is a witness, which votes but stores no files. */
   get isWitness(): boolean {
     const { members, self } = this.#components
     return members.records.some(({ peerId, kind }) => peerId === self.peerId && kind === 'witness')
   }
 
-  /** The members: this node first, part-time nodes last. Only with the TCP multiaddrs that a device can use. */
+  /**
+   * Returns the cluster's members, with this node first and part-time nodes last. Only the TCP
+   * multiaddrs that a device can use are included.
+   */
   nodes(): KnownNode[] {
     const { members, self } = this.#components
     const { records } = members
@@ -51,7 +60,10 @@ export class ClusterFacts {
   }
 }
 
-/** Those of TCP. The ones that work from further away come first, because an invitation has room for only a few. */
+/**
+ * Returns the TCP addresses, with the most widely reachable first, because an invitation can hold
+ * only a few.
+ */
 function usableAddrs(addrs: readonly string[]): string[] {
   const plain = addrs.map((addr) => addr.replace(/\/p2p\/[^/]+$/, ''))
   return plain
@@ -62,16 +74,20 @@ function usableAddrs(addrs: readonly string[]): string[] {
 
 function rankOf(addr: string): number {
   if (isLoopbackAddr(addr)) return 3
-  // A machine has many of these, and a device may have none.
+  // Rank IPv6 low, because a machine has many IPv6 addresses and a device may have none.
   if (addr.startsWith('/ip6/')) return 2
   return rangeOf(addr) === 'unicast' ? 0 : 1
 }
 
+/** Returns whether a multiaddr has a loopback IP address. */
 export function isLoopbackAddr(addr: string): boolean {
   return rangeOf(addr) === 'loopback'
 }
 
-/** A DNS name counts as a public address. */
+/**
+ * Returns the kind of IP range that a multiaddr is in, such as `loopback`. A DNS name counts as a
+ * public (`unicast`) address.
+ */
 function rangeOf(addr: string): string {
   return parseIp(addr.split('/')[2] ?? '')?.range() ?? 'unicast'
 }

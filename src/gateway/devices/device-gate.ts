@@ -1,6 +1,7 @@
 /**
- * Lets devices use the API over libp2p. A peer must first show the token of a device. Without one it gets a refusal and
- * nothing else, so the API stays closed to strangers, whatever address it listens on.
+ * Lets devices use the API over libp2p. A peer must first present a device token. Without one it
+ * gets only a rejection, so the API stays closed to strangers regardless of the address that the
+ * node listens on.
  */
 import type { Duplex } from 'node:stream'
 import type { Stream } from '@libp2p/interface'
@@ -26,41 +27,57 @@ export interface DeviceGateComponents {
   people: Pick<PeopleControl, 'token' | 'hasEnded' | 'catchUp' | 'change' | 'onChange'>
   facts: Pick<ClusterFacts, 'clusterId' | 'hasQuorum' | 'isWitness' | 'nodes'>
   contacts: Pick<DeviceContacts, 'connected' | 'keepOnly'>
-  /** Serves a connection of the API. @param from names the sender in logs and limits */
+  /**
+   * Serves an API connection.
+   *
+   * @param from identifies the sender in logs and rate limits
+   */
   serve(socket: Duplex, from: string): void
-  /** The cluster's time. */
+  /** The cluster's clock. */
   clock: WallClock
   log: Log
 }
 
 const HELLO_BYTES_MAX = 1024
-/** For the request to arrive, and for the cluster to carry it out. */
+/** Timeout for receiving a device's request and committing it in the cluster. */
 const REQUEST_TIMEOUT_MS = 20_000
-/** An invitation opens the relay for this long. That must outlast the join, which ends the invitation. */
+/**
+ * How long an invitation grants access to the relay. This must outlast the join, which consumes the
+ * invitation.
+ */
 const INVITED_MS = 60_000
-/** Processes of one device. A further one replaces the oldest, which may be left from another network. */
+/**
+ * Maximum number of sessions (one per process) for a device. A new session evicts the oldest, which
+ * may be left over from another network.
+ */
 const SESSIONS_MAX = 32
-/** Connections of the API for all devices of one person. Unlike a TCP socket, each can hold 2 MiB of unread bytes here. */
+/**
+ * Maximum number of API connections across all devices of one user. Unlike a TCP socket, each can
+ * buffer 2 MiB of unread data in this process.
+ */
 const SOCKETS_MAX = 128
-/** Time for the last notice to leave. */
+/** Time allowed for sending the final notice before a stream is aborted. */
 const CLOSE_MS = 2_000
 
-/** An open stream on which a peer has shown a valid token. */
+/** An open stream on which a peer has presented a valid token. */
 interface Session {
   peerId: string
   token: AccessToken
   sockets: Set<StreamSocket>
-  /** Ends the session if its token has ended. */
+  /** Closes the session if its token has expired or been revoked. */
   check(): void
   end(): void
 }
 
 type LastNotice = Parameters<typeof encodeNotice>[0]
 
+/**
+ * Authenticates devices, sends them periodic notices, and hands their API streams to the gateway.
+ */
 export class DeviceGate implements Part {
   readonly serviceId = 'devices'
   readonly #components: DeviceGateComponents
-  /** The oldest first. */
+  /** Open sessions, oldest first. */
   readonly #sessions = new Set<Session>()
   #unhook: (() => void) | undefined
 
@@ -68,6 +85,7 @@ export class DeviceGate implements Part {
     this.#components = components
   }
 
+  /** Registers the device protocols and starts watching for revoked tokens. */
   async start(): Promise<void> {
     const { host, people, contacts } = this.#components
     this.#unhook = people.onChange(() => {
@@ -84,6 +102,7 @@ export class DeviceGate implements Part {
     })
   }
 
+  /** Unregisters the device protocols and closes all sessions. */
   async stop(): Promise<void> {
     const { host } = this.#components
     this.#unhook?.()
@@ -110,13 +129,18 @@ export class DeviceGate implements Part {
     } catch (err) {
       this.#components.log.debug({ peer: peerId, err }, 'the request of a device has failed')
       const { code, message } = toDpsError(err)
-      // Another device was faster with the same code.
+      // NOT_FOUND means that another device used the same code first.
       const isUsed = code === 'NOT_FOUND'
       finish(stream, messages, isUsed ? { verdict: 'unknown' } : { verdict: 'failed', message })
     }
   }
 
-  /** @throws UNAVAILABLE if the token is not known here, and this node may be behind */
+  /**
+   * Returns the token record of a device, or the verdict with which to reject it.
+   *
+   * @throws UNAVAILABLE if the token is unknown and this node has no quorum, so its state may be
+   *   stale
+   */
   async #identify(
     { token: text, clusterId }: DeviceHello,
     signal: AbortSignal,
@@ -126,7 +150,8 @@ export class DeviceGate implements Part {
       const token = tokenWithSecret(people, text)
       return token?.device !== undefined && this.#isValid(token) ? token : undefined
     }
-    // Also with another id: a cluster that was recovered has a new one, and the same tokens.
+    // Accept a valid token even if the cluster id differs, because a recovered cluster has a new id
+    // but the same tokens.
     const token = find()
     if (token !== undefined) return token
     if (clusterId !== facts.clusterId) return 'otherCluster'
@@ -161,7 +186,7 @@ export class DeviceGate implements Part {
     const end = (notice?: LastNotice) => {
       if (!this.#sessions.delete(session)) return
       finish(stream, messages, notice)
-      // The notice must arrive before the calls fail, so that the device knows why.
+      // The notice must arrive before the calls fail, so that the device knows why they failed.
       for (const socket of session.sockets) socket.destroyQuietly(notice ? CLOSE_MS : 0)
       for (const undo of undos) undo()
     }
@@ -218,7 +243,10 @@ export class DeviceGate implements Part {
   }
 }
 
-/** Sends a last notice, and ends the stream even if the peer keeps its side open. */
+/**
+ * Sends a final notice, if there is one, and aborts the stream even if the peer keeps its side
+ * open.
+ */
 function finish(stream: Stream, messages: StreamMessages, notice?: LastNotice): void {
   const abort = () => stream.abort(new DpsError('CANCELLED', 'the session has ended'))
   if (notice === undefined || stream.status !== 'open') abort()
@@ -232,7 +260,10 @@ function accountOf({ id, user }: AccessToken): string {
   return user === '' ? `token ${id}` : `user ${user}`
 }
 
-/** No IP address, so it is never taken for this machine or for a trusted proxy. */
+/**
+ * Returns the sender address to use for a device. It is not an IP address, so it can't be mistaken
+ * for this machine or a trusted proxy.
+ */
 function senderOf({ id }: AccessToken): string {
   return `device ${id}`
 }

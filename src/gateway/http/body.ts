@@ -1,6 +1,6 @@
 /**
- * Reads and writes HTTP bodies with limited memory, and without an event-loop turn for each
- * piece.
+ * Reads and writes HTTP bodies with bounded memory, and without yielding to the event loop for
+ * every buffer.
  */
 
 import { Socket } from 'node:net'
@@ -10,18 +10,22 @@ import { StreamSocket } from '../../network/index.js'
 import type { CallMemory } from '../limits/budget.js'
 import { type HttpRequest, type HttpResponse, isClosed } from './http.js'
 
-// The same for writing: one write is in flight while the next piece is read from disk.
+// High and low water marks for unsent response data. They keep one write in flight while the next
+// buffer is read from disk.
 const WRITE_BYTES_MAX = 4 * 1024 * 1024
 const WRITE_BYTES_RESUME = 2 * 1024 * 1024
 const WRITE_BYTES_MIN = 16 * 1024
-/** Reserved for a download at least: a piece that is sent and one that is read. */
+/** Minimum memory reservation for a download: one buffer being sent and one being read. */
 const DOWNLOAD_BYTES_MIN = 512 * 1024
 
-/** Reads the body of a request. Throws CANCELLED when the client disconnects before its end. */
+/**
+ * Returns a request's body as a stream of buffers. Reading it throws CANCELLED if the client
+ * disconnects before the end.
+ */
 export function requestBody(request: HttpRequest): StreamPieces {
   const closedError = (cause?: unknown) =>
     new DpsError('CANCELLED', 'the client disconnected during the upload', { cause })
-  // A stream of HTTP/2 that was reset emits `end` like a complete one.
+  // An HTTP/2 stream that was reset emits `end` just like a complete one.
   const whole = () => ('stream' in request ? !request.stream.closed : request.complete)
   return new StreamPieces(request, {
     closedError,
@@ -30,9 +34,10 @@ export function requestBody(request: HttpRequest): StreamPieces {
 }
 
 /**
- * Waits until there is memory for sending a content. The size of its chunks is known only when the first one is here.
+ * Waits until memory has been reserved for sending a file. The reservation is an upper bound,
+ * because the chunk size isn't known until the first chunk arrives.
  *
- * @returns corrects the reservation. Call it with each piece
+ * @returns a function that adjusts the reservation, which must be called with each buffer
  */
 export async function roomFor(
   { sizeBytes }: { sizeBytes: number },
@@ -41,17 +46,23 @@ export async function roomFor(
   let keptBytes = Math.max(memory.reservedBytes, Math.min(sizeBytes, DOWNLOAD_BYTES_MIN))
   await memory.reserveAnswer(Math.min(sizeBytes, MAX_CHUNK_BYTES), options)
   return (piece) => {
-    // A piece keeps its whole chunk in memory.
+    // A buffer keeps its whole underlying chunk in memory.
     keptBytes = Math.max(keptBytes, Math.min(piece.buffer.byteLength, sizeBytes, MAX_CHUNK_BYTES))
     memory.setReserved(keptBytes)
   }
 }
 
-/** Writes pieces to a response. A few MiB may wait to be sent while there is plenty of memory, otherwise one piece. */
+/**
+ * Writes buffers to a response with backpressure. It queues a few MiB while memory is plentiful,
+ * and otherwise only one buffer.
+ */
 export class ResponseWriter {
   readonly #response: HttpResponse
   readonly #memory: CallMemory
-  /** Other transports may report a write while they still have its bytes in a queue. */
+  /**
+   * Whether a write callback means that the buffer is free. Other transports may report a write
+   * while its bytes are still queued.
+   */
   readonly #ownsSocket: boolean
   #unsentBytes = 0
   #closed = false
@@ -68,18 +79,19 @@ export class ResponseWriter {
       this.#closed = true
       this.#wake?.()
     })
-    // The `close` event reports errors too. Without an error listener, the error would end the
+    // Errors are handled through the `close` event. Without a listener, an error would crash the
     // process.
     response.on('error', () => {})
   }
 
   /**
-   * Writes a piece. Returns `undefined` when more can be written at once, which saves the caller
-   * an event-loop turn, else a promise that resolves when there is space. `piece` must not change
-   * until the response is sent. Rejects with CANCELLED when the client has disconnected, or with
-   * the signal's reason.
+   * Writes a buffer, which must not be modified until the response has been sent. Returns
+   * `undefined` if the caller can write more immediately, which saves an event loop tick, and
+   * otherwise a promise that resolves when the queue has drained. Rejects with CANCELLED if the
+   * client has disconnected, or with the signal's reason.
    *
-   * @param onSent called when nothing uses the piece any more, if this writer can know that
+   * @param onSent called when the buffer is no longer in use, if the transport lets this writer
+   *   know that
    */
   write(
     piece: Uint8Array,
@@ -87,14 +99,15 @@ export class ResponseWriter {
     onSent?: () => void,
   ): Promise<void> | undefined {
     if (this.#closed) return Promise.reject(clientGone())
-    // The answer may have been ended with an error already.
+    // The response may already have been ended with an error.
     if (signal?.aborted) return Promise.reject(signal.reason)
     const { byteLength } = piece
     this.#count(byteLength)
     const response = this.#response as NodeJS.WritableStream
     response.write(piece, (error) => {
-      // Node.js 24 also calls this for a broken socket. If that made room, a source that never has to wait would go
-      // on, and no other event of this process would be handled meanwhile, not even `close`.
+      // Node.js 24 also calls this for a broken socket. If that freed queue space, a source that
+      // never waits would keep writing and starve the event loop, so that not even `close` would be
+      // handled.
       if (this.#closed || isClosed(this.#response)) return
       if (this.#ownsSocket && !error) onSent?.()
       this.#count(-byteLength)
@@ -122,12 +135,20 @@ export class ResponseWriter {
   }
 }
 
-/** Why a call ends when its client doesn't want the answer any more. */
+/**
+ * Creates the CANCELLED error for a call whose client has disconnected or no longer wants the
+ * response.
+ */
 export function clientGone(): DpsError {
   return new DpsError('CANCELLED', 'the client disconnected')
 }
 
-/** Reads a body into memory. @throws what `tooLong` returns, CANCELLED */
+/**
+ * Reads a whole request body into memory.
+ *
+ * @throws the error that `tooLong` returns if the body exceeds `bytesMax`
+ * @throws CANCELLED if the client disconnects
+ */
 export async function wholeBody(
   request: HttpRequest,
   bytesMax: number,
@@ -143,7 +164,10 @@ export async function wholeBody(
   return Buffer.concat(pieces)
 }
 
-/** The most bytes that the body can have. Infinite if the client doesn't say. */
+/**
+ * Returns the maximum size of a request's body in bytes, or Infinity if the client sends a body
+ * without declaring its length.
+ */
 export function bodyBytesOf(request: HttpRequest): number {
   const { 'content-length': length, 'transfer-encoding': encoding } = request.headers
   if (length !== undefined) return Number(length)
@@ -154,10 +178,10 @@ export function bodyBytesOf(request: HttpRequest): number {
 const SMALL_BYTES_MAX = 2048
 
 /**
- * Reads a small JSON object that somebody without a token may send.
+ * Reads a small JSON object from a request that may be unauthenticated.
  *
- * @returns an empty object if the body is no JSON object
- * @throws INVALID_ARGUMENT if it is too long
+ * @returns an empty object if the body is not a JSON object
+ * @throws INVALID_ARGUMENT if the body is too large
  */
 export async function smallJson(request: HttpRequest): Promise<Record<string, unknown>> {
   const tooLong = () => new DpsError('INVALID_ARGUMENT', 'api: the body is too long')

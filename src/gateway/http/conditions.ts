@@ -1,18 +1,21 @@
-/** The conditions of reading requests (RFC 9110, 13). */
+/** Conditional read requests (RFC 9110, 13). */
 import { matchesEtag } from './http.js'
 
 type Headers = Readonly<Record<string, string | string[] | undefined>>
 
 /**
- * @param headers with `if-match` and so on
- * @returns the status of the answer if the content must not be sent
+ * Evaluates the preconditions of a read request.
+ *
+ * @param headers the request headers, such as `if-match`
+ * @returns the status to respond with if the content must not be sent, or undefined if it should be
+ *   sent
  */
 export function unmetCondition(
   headers: Headers,
   { etag, modifiedMs }: { etag: string; modifiedMs: number },
 ): 304 | 412 | undefined {
   const text = (name: string) => headers[name]?.toString()
-  // HTTP has no parts of seconds.
+  // HTTP dates have a resolution of one second.
   const modified = Math.floor(modifiedMs / 1000) * 1000
   const match = text('if-match')
   const noneMatch = text('if-none-match')
@@ -23,7 +26,7 @@ export function unmetCondition(
   return modified <= timeOf(text('if-modified-since'), Number.NEGATIVE_INFINITY) ? 304 : undefined
 }
 
-/** A header that is no time is ignored. */
+/** Parses a date header. Returns `otherwise` if the header is missing or not a valid date. */
 function timeOf(text: string | undefined, otherwise: number): number {
   const time = text === undefined ? Number.NaN : Date.parse(text)
   return Number.isNaN(time) ? otherwise : time

@@ -1,4 +1,7 @@
-/** HTTP helpers for all routes and both HTTP versions: answers, errors, conditions. */
+/**
+ * Helpers for responses, errors and conditional requests, shared by all routes and both HTTP
+ * versions.
+ */
 import { IncomingMessage, type ServerResponse } from 'node:http'
 import type { Http2ServerRequest, Http2ServerResponse } from 'node:http2'
 import { type DpsError, ERROR_CODES } from '../../base/index.js'
@@ -7,21 +10,23 @@ import { BODY_BYTES_HEADER, errorToJson } from '../../contract/index.js'
 export type HttpRequest = IncomingMessage | Http2ServerRequest
 export type HttpResponse = ServerResponse | Http2ServerResponse
 
-/** The client of a request. Behind a trusted reverse proxy, that is the client of the proxy. */
+/** The client that sent a request. Behind a trusted reverse proxy, this is the proxy's client. */
 export interface Sender {
-  /** Its IP address, for limits and the audit log. */
+  /** The client's IP address, for rate limits and the audit log. */
   readonly address: string
-  /** Scheme, host and port that it has used, for example `https://drive.example.org`. */
+  /** The scheme, host and port that the client used, for example `https://drive.example.org`. */
   readonly origin: string
-  /** Whether it uses TLS. */
+  /** Whether the client used TLS. */
   readonly isSecure: boolean
-  /** Whether it runs on this machine. False if it may be a proxy. */
+  /** Whether the client runs on this machine. False if it could be a proxy. */
   readonly isLocal: boolean
 }
 
 /** A request and its response. */
 export interface HttpCall {
-  /** Sends `100 Continue`. Set only if the client waits for it, and the route has `asksForBody`. */
+  /**
+   * Sends `100 Continue`. Set only if the client is waiting for it and the route has `asksForBody`.
+   */
   askForBody?: (() => void) | undefined
   readonly request: HttpRequest
   readonly response: HttpResponse
@@ -30,16 +35,23 @@ export interface HttpCall {
   readonly path: string
   readonly query: URLSearchParams
   /**
-   * Ends the answer with an error after its headers were sent. A handler sets this when its format
-   * has a place for that. @default the connection breaks
+   * Ends the response with an error after its headers have been sent. A handler sets this if its
+   * format can carry such an error.
+   *
+   * @default the connection is aborted
    */
   endWithError?: (error: DpsError) => void
 }
 
+/** Sends `value` as a complete JSON response that must not be cached. */
 export function sendJson(response: HttpResponse, status: number, value: unknown): void {
   send(response, status, 'application/json', `${JSON.stringify(value)}\n`)
 }
 
+/**
+ * Sends `text` as a complete response that must not be cached. The body is omitted for `HEAD`
+ * requests.
+ */
 export function send(response: HttpResponse, status: number, type: string, text: string): void {
   const body = Buffer.from(text)
   response.statusCode = status
@@ -51,21 +63,25 @@ export function send(response: HttpResponse, status: number, type: string, text:
   else (response as ServerResponse).end(body)
 }
 
-/** Answers with 204. */
+/** Sends an empty 204 response. */
 export function sendNothing(response: HttpResponse): void {
   response.statusCode = 204
   response.setHeader('cache-control', 'no-store')
   response.end()
 }
 
-/** A full disk is 507, which clients don't retry. Other limits are 429. */
+/**
+ * Returns the HTTP status for an error. A full disk maps to 507, which clients don't retry; other
+ * exhausted limits map to 429.
+ */
 export function httpStatusOf({ code, reason }: Pick<DpsError, 'code' | 'reason'>): number {
   return reason === 'DISK_FULL' ? 507 : ERROR_CODES[code].http
 }
 
 /**
- * Sends `{"error":{code,message,hint}}` with the HTTP status of the error code, or with `status`.
- * The headers must not have been sent yet. The request's body may be unread.
+ * Sends `{"error":{code,message,hint}}` with the given status, which defaults to that of the error
+ * code. The response headers must not have been sent yet. The request body doesn't need to have
+ * been read.
  */
 export function sendError(
   http: HttpCall,
@@ -77,12 +93,13 @@ export function sendError(
 }
 
 /**
- * The content security policy of each answer that sets no other: a browser that opens it runs no script, loads nothing,
- * and gives it no origin. Listings and errors contain stored text too.
+ * The default content security policy of responses. A browser that opens such a response runs no
+ * scripts, loads no resources and gives it an opaque origin. It also covers listings and errors,
+ * because they contain user-supplied text.
  */
 export const SANDBOXED = "sandbox; default-src 'none'; style-src 'unsafe-inline'; img-src data:"
 
-/** These headers describe a content, not an error. */
+/** Headers that describe a file, and must be removed when an error is sent instead. */
 const CONTENT_HEADERS = [
   'etag',
   'accept-ranges',
@@ -92,7 +109,10 @@ const CONTENT_HEADERS = [
   BODY_BYTES_HEADER,
 ]
 
-/** Sends a whole answer that replaces a content. The request's body may be unread. */
+/**
+ * Sends a complete response in place of a file, removing any headers that were set for the file.
+ * The request body doesn't need to have been read.
+ */
 export function sendBytes(
   { request, response }: HttpCall,
   status: number,
@@ -112,20 +132,27 @@ export function sendBytes(
   else (response as ServerResponse).end(body)
 }
 
-/** Ends a response that may be complete before the request's body was read to its end. */
+/**
+ * Ends a response even though the request body may not have been fully read. The rest of the body
+ * is drained for a limited time.
+ */
 export function endEarly(request: HttpRequest, response: HttpResponse): void {
   lingerAfter(request, response)
   response.end()
 }
 
-/** The response object of HTTP/2 has no `destroyed` property, so its stream is asked. */
+/**
+ * Returns whether a response's stream or socket has been destroyed. HTTP/2 responses have no
+ * `destroyed` property, so their stream is checked.
+ */
 export function isClosed(response: HttpResponse): boolean {
   if ('stream' in response) return response.stream.destroyed
-  // The response learns of a broken socket only in a later turn of the event loop.
+  // Check the socket too, because the response only notices a broken socket in a later event loop
+  // tick.
   return response.destroyed || response.socket?.destroyed === true
 }
 
-/** Breaks off a response, so that the client can't mistake it for a complete one. */
+/** Aborts a response, so that the client can't mistake it for a complete one. */
 export function abortResponse(response: HttpResponse): void {
   if ('stream' in response) response.stream.close(H2_INTERNAL_ERROR)
   else response.destroy()
@@ -133,9 +160,9 @@ export function abortResponse(response: HttpResponse): void {
 
 const H2_INTERNAL_ERROR = 2
 
-// A client in the middle of an upload reads the answer late, perhaps only after its own writes.
-// Closing the connection at once would reset it and destroy the answer. So the rest of the upload
-// is read and dropped, for a limited time and number of bytes.
+// A client that is still uploading may not read the response until it has finished writing. Closing
+// the connection immediately would reset it and discard the response, so the rest of the upload is
+// read and dropped, up to these time and size limits.
 const LINGER_MS = 1_000
 const LINGER_BYTES_MAX = 64 * 1024 * 1024
 
@@ -154,7 +181,7 @@ function linger(request: HttpRequest): void {
   const done = () => {
     clearTimeout(timer)
     request.off('data', onData)
-    // The body was read to its end, so the connection can be used for another request.
+    // If the body was read to its end, the connection can be reused for another request.
     if (request.readableEnded) return
     if (request instanceof IncomingMessage) request.socket.destroy()
     else request.stream.close()
@@ -171,12 +198,15 @@ function linger(request: HttpRequest): void {
   request.resume()
 }
 
-/** Whether an `If-None-Match` or `If-Match` header contains `etag`, which is never a weak one. */
+/**
+ * Returns whether an `If-None-Match` or `If-Match` header matches `etag`, which must be a strong
+ * ETag.
+ */
 export function matchesEtag(header: string | undefined, etag: string): boolean {
   if (header === undefined) return false
   return header.split(',').some((one) => {
     const tag = one.trim()
-    // Some programs leave out the quotes.
+    // Some clients omit the quotes.
     return tag === '*' || tag.replace(/^W\//, '') === etag || `"${tag}"` === etag
   })
 }

@@ -1,12 +1,18 @@
-/** The network interfaces of this machine. They are read at each call, because DHCP and cables change them. */
+/**
+ * This machine's network interfaces. They are read on every call, because DHCP and cabling can
+ * change them at any time.
+ */
 import { readFileSync } from 'node:fs'
 import { networkInterfaces } from 'node:os'
 import { Networks } from './addresses.js'
 
-/** Networks of containers and virtual machines, which no other machine reaches. */
+/**
+ * Matches the interface names of container and virtual machine networks, which other machines can't
+ * reach.
+ */
 const INNER =
   /^(docker|br-[0-9a-f]{12}$|virbr|lx[cd]br|incusbr|podman|cni|flannel|vmnet|vboxnet|bridge1\d\d$|vEthernet \((WSL|Default))/
-/** VPNs. Only their members reach them. */
+/** Matches the interface names of VPNs, which only the VPN's members can reach. */
 const TUNNEL = /^(tun|tap|utun|wg|tailscale|zt|ppp)/
 
 function interfaces() {
@@ -16,14 +22,18 @@ function interfaces() {
 }
 
 /**
- * The addresses that a certificate should name. Link-local ones of IPv6 are left out: browsers can't use them, and each
- * new container brings one. A new certificate would make browsers warn again.
+ * Returns the IP addresses to include in a certificate. IPv6 link-local addresses are omitted,
+ * because browsers can't use them and every new container adds one. That would trigger a new
+ * certificate, and with it another browser warning.
  */
 export function ownAddresses(): string[] {
   return interfaces().flatMap(({ address }) => (/^fe80:/i.test(address) ? [] : address))
 }
 
-/** The IPv4 addresses to tell other machines, the most promising one first. */
+/**
+ * Returns the IPv4 addresses to advertise to other machines, starting with the one most likely to
+ * be reachable.
+ */
 export function offeredAddresses(): string[] {
   const routed = defaultInterfaces()
   const rank = ({ name, address }: { name: string; address: string }) =>
@@ -35,12 +45,15 @@ export function offeredAddresses(): string[] {
     .map(({ address }) => address)
 }
 
-/** Whether an address is in the subnet of one of the interfaces. */
+/** Returns whether an address is in the subnet of one of this machine's interfaces. */
 export function isOnLink(address: string): boolean {
   return new Networks(interfaces().flatMap(({ cidr }) => cidr ?? [])).has(address)
 }
 
-/** The names of the interfaces that have a default route. Only Linux tells them without a program. */
+/**
+ * Returns the names of the interfaces that have a default route. This works only on Linux, because
+ * other systems would require running an external program.
+ */
 function defaultInterfaces(): string[] {
   try {
     const routes = readFileSync('/proc/net/route', 'utf8')

@@ -1,9 +1,22 @@
 /**
- * Serves HTTP/1.1, HTTP/2 and connections of our own client on one port, with and without TLS. The first
- * bytes of a connection tell which it is: HTTP/2 begins with `PRI * HTTP/2.0` (RFC 9113, 3.4),
- * and our client with its own preface. Then the socket is passed to the right server.
+ * Serves HTTP/1.1, HTTP/2 and our own client's multiplexed connections on a single port, with or
+ * without TLS.
  *
- * Other machines must use TLS, unless they are in `plainHttpFrom`. Their browsers are sent there.
+ * The protocol is detected from the first bytes of a connection: HTTP/2 starts with
+ * `PRI * HTTP/2.0` (RFC 9113, 3.4), our client with its own preface, and TLS with a handshake
+ * record. Anything else is treated as HTTP/1.1. The socket is then handed to the matching server,
+ * and after a TLS handshake detection runs again on the decrypted stream. Only the HTTP/1.1 server
+ * actually listens, because Node.js enforces a server's timeouts only while it is listening. Its
+ * `connection` handler is replaced so that it sees a socket only after detection.
+ *
+ * Other machines must use TLS unless they are listed in `plainHttpFrom`. Their plain HTTP/1.1
+ * requests are redirected to HTTPS, and their other unencrypted connections are closed. Connections
+ * that are tunneled through an encrypted transport, such as those of devices, enter through
+ * `accept` and count like any other, but may use only HTTP/1.1 or our own protocol.
+ *
+ * Silent peers must not hold connections forever. Protocol detection, the TLS handshake and request
+ * headers all have a timeout, and dead peers are detected by TCP keepalive and HTTP/2 pings.
+ * Request bodies have no time limit here, because an upload may take arbitrarily long.
  */
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
@@ -22,58 +35,74 @@ import { isFromHere, Networks, unmapped } from './addresses.js'
 import type { HttpRequest, HttpResponse } from './http.js'
 
 const HTTP2_PREFACE = Buffer.from('PRI * HTTP/2.0\r\n')
-/** The record of TLS that contains a `ClientHello`. */
+/** The start of the TLS record that contains a `ClientHello`. */
 const TLS_PREFACE = Buffer.from([0x16, 0x03])
 const PREFACES = [HTTP2_PREFACE, CALLS_PREFACE, TLS_PREFACE]
 
-/** Each stream can send this much that nobody reads. With the default of 64 KiB, every 64 KiB take a round trip. */
+/**
+ * HTTP/2 flow control window per stream, in bytes. With the default of 64 KiB, every 64 KiB would
+ * cost a round trip.
+ */
 export const H2_WINDOW_BYTES = 1024 * 1024
 const H2_SESSION_WINDOW_BYTES = 8 * H2_WINDOW_BYTES
 const H2_STREAMS_MAX = 128
-// For a whole connection, in MB. Many streams may each fill a window.
+// Memory limit of an HTTP/2 connection, in MB. It is large because many streams may each fill a
+// window.
 const H2_SESSION_MEMORY_MB = 64
 const TCP_KEEPALIVE_MS = 30_000
 const HEADER_BYTES_MAX = 16 * 1024
 
 export interface ApiListenerInit {
   /**
-   * Longest time from connecting until the first request's headers are complete, and the same for
-   * each later request.
+   * Timeout for receiving a request's headers. For the first request of a connection, it starts
+   * when the client connects.
    */
   headersTimeoutMs: number
   keepAliveTimeoutMs: number
-  /** Other machines that need no TLS: see {@link Networks}. @default none */
+  /**
+   * Networks from which other machines may connect without TLS; see {@link Networks}.
+   *
+   * @default none
+   */
   plainHttpFrom?: readonly string[] | undefined
-  /** Whether another machine may connect from this IP address. @default all may */
+  /**
+   * Returns whether another machine may connect from this IP address.
+   *
+   * @default every address is allowed
+   */
   admits?: (address: string) => boolean
 }
 
 type Handler = (request: HttpRequest, response: HttpResponse) => void
 
 export interface ApiListenerHandlers {
-  /** Gets each new connection before anything is read. May destroy it. */
+  /** Called with each new connection before anything is read from it. It may destroy the socket. */
   connection: (socket: Socket) => void
   request: Handler
-  /** Handles `Expect: 100-continue`: the client waits for permission before it sends the body. */
+  /**
+   * Handles a request with `Expect: 100-continue`, whose client waits for permission before sending
+   * the body.
+   */
   checkContinue: Handler
-  /** Handles a connection of our own client. Its preface has been read already. */
+  /** Handles a multiplexed connection from our own client, after its preface has been consumed. */
   calls: (socket: Socket) => void
 }
 
+/** Listens on one port and dispatches each connection to the server for its protocol. */
 export class ApiListener {
   readonly #init: ApiListenerInit
   readonly #http1: Server
-  /** Sends browsers that don't use TLS to the same page with it. */
+  /** Server that redirects plain HTTP requests to the same URL with HTTPS. */
   readonly #redirects: Server
   #tls: TlsServer | undefined
-  /** What to do after the handshakes of TLS that are running, by remote address and port. */
+  /** Continuations of the TLS handshakes in progress, keyed by remote address and port. */
   readonly #securing = new Map<string, (socket: Socket) => void>()
   readonly #http2
   readonly #sockets = new Set<Socket>()
   readonly #sessions = new Set<ServerHttp2Session>()
-  /** Connections whose protocol is not known yet. */
+  /** Connections whose protocol has not been detected yet. */
   readonly #undetected = new Set<Socket>()
-  /** Connections that another protocol carries. */
+  /** Connections that are tunneled through another protocol. */
   readonly #carried = new WeakSet<Duplex>()
   #carriedCount = 0
   #port = 0
@@ -86,9 +115,10 @@ export class ApiListener {
         maxHeaderSize: HEADER_BYTES_MAX,
         headersTimeout: init.headersTimeoutMs,
         keepAliveTimeout: init.keepAliveTimeoutMs,
-        // Uploads may take any time. Other requests are limited by their deadline.
+        // Uploads may take arbitrarily long. Other requests are limited by their call deadline.
         requestTimeout: 0,
-        // Detects a client whose machine has disappeared, even while a call only waits.
+        // TCP keepalive detects a client whose machine has disappeared, even while a call is only
+        // waiting.
         keepAlive: true,
         keepAliveInitialDelay: TCP_KEEPALIVE_MS,
         connectionsCheckingInterval: Math.min(init.headersTimeoutMs, 5_000),
@@ -97,7 +127,8 @@ export class ApiListener {
     )
     this.#http1.on('checkContinue', handlers.checkContinue)
     this.#http1.on('clientError', onClientError)
-    // `listen` reports its own errors. Later ones concern one connection that could not be accepted.
+    // `listen` reports its own errors. Any later error only affects a single connection that could
+    // not be accepted.
     this.#http1.on('error', () => {})
     this.#http2 = createHttp2Server(
       {
@@ -111,7 +142,8 @@ export class ApiListener {
       handlers.request,
     )
     this.#http2.on('checkContinue', handlers.checkContinue)
-    // For HTTP/2, Node knows `100-continue` only in small letters. Go's AWS library sends `100-Continue`.
+    // For HTTP/2, Node.js recognizes `100-continue` only in lower case, but Go's AWS SDK sends
+    // `100-Continue`.
     this.#http2.on('checkExpectation', (request, response) => {
       if (/^100-continue$/i.test(request.headers.expect ?? '')) {
         handlers.checkContinue(request, response)
@@ -120,11 +152,11 @@ export class ApiListener {
       }
     })
     this.#http2.on('session', (session) => this.#onSession(session))
-    // Concerns only one connection, which is already closed.
+    // The error affects only one connection, which is already closed.
     this.#http2.on('sessionError', () => {})
     this.#redirects = createServer(redirectToTls)
-    // The HTTP/1.1 server listens on the port, so that its own timeouts work. It gets a
-    // connection only after its protocol is known.
+    // The HTTP/1.1 server owns the port, so that its built-in timeouts work. It is handed a
+    // connection only after the protocol has been detected.
     const [toHttp1] = this.#http1.listeners('connection') as [(socket: Socket) => void]
     this.#http1.removeAllListeners('connection')
     this.#http1.on('connection', (socket) => {
@@ -140,8 +172,8 @@ export class ApiListener {
           if (this.#carried.has(socket)) freeParsed(socket)
           return
         }
-        // The HTTP/1.1 server allows half-open sockets. The other two need the opposite to notice
-        // that a client has disconnected.
+        // The HTTP/1.1 server allows half-open sockets. The other two protocols must not, or they
+        // wouldn't notice that a client has disconnected.
         socket.allowHalfOpen = false
         if (preface === HTTP2_PREFACE) this.#http2.emit('connection', socket)
         else handlers.calls(socket)
@@ -149,12 +181,14 @@ export class ApiListener {
       const needsTls = !isFromHere(socket) && !plainHttpFrom.has(unmapped(socket.remoteAddress))
       this.#detectProtocol(socket, (preface) => {
         if (this.#carried.has(socket)) {
-          // TLS and HTTP/2 would wrap the socket, and lose the name by which it is counted.
+          // TLS and HTTP/2 would wrap the socket and lose the sender name under which it is
+          // tracked.
           if (preface === undefined || preface === CALLS_PREFACE) serve(socket, preface)
           else socket.destroy()
           return
         }
-        // Without a certificate, the HTTP/1.1 server answers that it doesn't understand.
+        // Without a certificate, a TLS handshake goes to the HTTP/1.1 server, which rejects it as a
+        // bad request.
         if (preface === TLS_PREFACE && this.#tls !== undefined) {
           this.#serveTls(this.#tls, socket, serve)
         } else if (preface === TLS_PREFACE) serve(socket, undefined)
@@ -166,9 +200,11 @@ export class ApiListener {
   }
 
   /**
-   * Serves a connection that is encrypted already, and counts like any other.
+   * Serves a connection that is tunneled through an encrypted transport. It counts toward the
+   * limits like any other.
    *
-   * @param from stands in place of the sender's IP address, and must not be one
+   * @param from a name to use in place of the sender's IP address, which must not itself be an IP
+   *   address
    */
   accept(socket: Duplex, from: string): void {
     this.#carried.add(socket)
@@ -176,15 +212,18 @@ export class ApiListener {
     this.#http1.emit('connection', Object.assign(socket, ends))
   }
 
-  /** The certificate for connections with TLS. Until the first one, they are refused. */
+  /**
+   * Sets or replaces the TLS certificate. TLS connections are rejected until a certificate has been
+   * set.
+   */
   setCertificate(context: SecureContextOptions): void {
     if (this.#tls !== undefined) this.#tls.setSecureContext(context)
     else this.#startTls({ ...context, minVersion: 'TLSv1.2' })
   }
 
   /**
-   * Accepts clients that know this key, instead of showing them a certificate. With a certificate, TLS would also accept
-   * clients without the key.
+   * Enables TLS with a pre-shared key and no certificate. With a certificate, TLS would also accept
+   * clients that don't know the key.
    */
   setSharedKey(key: Uint8Array): void {
     this.#startTls({
@@ -201,11 +240,14 @@ export class ApiListener {
       handshakeTimeout: this.#init.headersTimeoutMs,
     })
     this.#tls.on('secureConnection', (socket) => this.#securing.get(remoteOf(socket))?.(socket))
-    // Concerns only one connection, which is already closed.
+    // The error affects only one connection, which is already closed.
     this.#tls.on('tlsClientError', (_, socket) => socket.destroy())
   }
 
-  /** Node.js applies the timeouts of a server only if it listens, so this connection needs a timer of its own. */
+  /**
+   * Hands a connection to the redirect server. It needs its own timer, because Node.js enforces a
+   * server's timeouts only while that server is listening.
+   */
   #redirect(socket: Socket): void {
     const timer = setTimeout(() => socket.destroy(), this.#init.headersTimeoutMs)
     socket.once('close', () => clearTimeout(timer))
@@ -228,7 +270,7 @@ export class ApiListener {
     tls.emit('connection', raw)
   }
 
-  /** @returns the port that it listens on. */
+  /** Starts listening and returns the port that was bound. */
   async listen(host: string, port: number): Promise<number> {
     await once(this.#http1.listen({ host, port }), 'listening').catch((cause) => {
       throw listenError(cause, host, port)
@@ -237,14 +279,18 @@ export class ApiListener {
     return this.#port
   }
 
-  /** Listens on another host, with the same port. Open connections stay. After an error, it listens nowhere. */
+  /**
+   * Rebinds the listener to another address on the same port, keeping open connections. If this
+   * fails, it is no longer listening at all.
+   */
   async moveTo(host: string): Promise<void> {
-    // Linux lets nobody listen on all addresses while one of them is taken. HTTP's own `close` would end idle connections.
+    // Close first, because Linux can't bind the wildcard address while a specific one is bound. Use
+    // the `net.Server` method, because HTTP's own `close` would drop idle connections.
     if (this.#http1.listening) NetServer.prototype.close.call(this.#http1)
     await this.listen(host, this.#port)
   }
 
-  /** Closes the connections of machines that are no longer admitted. */
+  /** Closes the connections from machines that `admits` no longer allows. */
   closeRefused(): void {
     for (const socket of this.#sockets) if (this.#isRefused(socket)) socket.destroy()
   }
@@ -256,14 +302,15 @@ export class ApiListener {
   }
 
   /**
-   * Accepts no new connections, lets running requests continue for up to `graceMs`, then closes
+   * Stops accepting connections, gives running requests up to `graceMs` to finish, then closes
    * their connections.
    */
   async close(graceMs: number): Promise<void> {
     if (!this.#http1.listening) return
     const closed = new Promise<void>((resolve) => this.#http1.close(() => resolve()))
     this.#http1.closeIdleConnections()
-    // The other connections would stay open after their last answer. Node.js adds a second to this time.
+    // Without this, busy connections would stay open after their last response. Node.js adds one
+    // second to this timeout.
     this.#http1.keepAliveTimeout = 1
     for (const socket of this.#undetected) socket.destroy()
     for (const session of this.#sessions) session.close()
@@ -296,8 +343,8 @@ export class ApiListener {
       socket.off('readable', onReadable)
       socket.off('end', giveUp)
     }
-    // A client that connects and sends nothing, or very slowly, would occupy a connection for
-    // ever.
+    // Without a timeout, a client that sends nothing, or sends very slowly, would hold a connection
+    // forever.
     const timer = setTimeout(giveUp, this.#init.headersTimeoutMs)
     this.#undetected.add(socket)
     socket.once('close', leave)
@@ -322,9 +369,10 @@ export class ApiListener {
     })
     this.#sessions.add(session)
     session.setLocalWindowSize(H2_SESSION_WINDOW_BYTES)
-    // A dead connection would keep its streams open. So a silent client must answer a ping.
+    // A dead connection would keep its streams open, so a silent client must respond to a ping.
     const timer = setInterval(() => {
-      // On a slow line, the ping waits behind data. Any other bytes of the client show that it is there.
+      // On a slow link, the ping is queued behind data, so any bytes received from the client also
+      // count as a sign of life.
       const before = readBytes
       readBytes = session.destroyed ? before : session.socket.bytesRead
       if (session.closed || (!hasAnswered && readBytes === before)) session.destroy()
@@ -343,13 +391,16 @@ export class ApiListener {
   }
 }
 
-/** The address of a server for clients on this machine. */
+/**
+ * Returns the URL at which clients on this machine reach a server. A wildcard address is replaced
+ * with loopback.
+ */
 export function urlOf(host: string, port: number): string {
   const name = { '0.0.0.0': '127.0.0.1', '::': '[::1]' }[host] ?? host
   return `http://${name.includes(':') && !name.startsWith('[') ? `[${name}]` : name}:${port}`
 }
 
-/** Identifies a connection. */
+/** Returns a key that identifies a connection by its remote address and port. */
 function remoteOf(socket: Pick<Socket, 'remoteAddress' | 'remotePort'>): string {
   return `${socket.remoteAddress} ${socket.remotePort}`
 }
@@ -362,15 +413,16 @@ function redirectToTls(request: IncomingMessage, response: ServerResponse): void
     'content-type': 'application/xml',
     ...(isHost && { location: `https://${host}${request.url}` }),
   })
-  // Many S3 clients don't follow the redirect, and show this.
+  // Many S3 clients don't follow the redirect and display this message instead.
   const address = unmapped(request.socket.remoteAddress)
   const message = `Use https://, or add ${address} to s3.plain_http_from (for the port in s3.listen) or api.plain_http_from.`
   response.end(`<Error><Code>InsecureConnection</Code><Message>${message}</Message></Error>`)
 }
 
 /**
- * Node.js pauses a socket while a request has enough bytes. But if the first bytes of the connection were enough,
- * it reads on, and the whole body goes into memory: the socket flows only after they were handled.
+ * Works around missing backpressure in Node.js. It pauses a socket while a request's buffer is
+ * full. But if the first bytes of the connection already filled that buffer, the socket starts
+ * flowing after they were handled, and the whole body would be read into memory.
  */
 function keepPaused(socket: Socket): void {
   socket.on('resume', () => {
@@ -378,7 +430,7 @@ function keepPaused(socket: Socket): void {
   })
 }
 
-/** Whether the shorter buffer is the beginning of the longer one. */
+/** Returns whether the shorter buffer is a prefix of the longer one. */
 function haveSameStart(a: Buffer, b: Buffer): boolean {
   const bytes = Math.min(a.byteLength, b.byteLength)
   return a.compare(b, 0, bytes, 0, bytes) === 0

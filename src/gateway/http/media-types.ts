@@ -1,4 +1,9 @@
 /**
+ * Maps file extensions to the media types that browsers can display. All other files are
+ * `application/octet-stream`, which browsers download.
+ */
+
+/**
  * Media types by the ending of a file's name: the types that browsers can show. All other files are
  * `application/octet-stream`, which browsers save.
  */
@@ -40,8 +45,9 @@ const BY_ENDING = new Map(
 const ENDING = /\.([a-z0-9]+)$/i
 
 /**
- * The type with which a stored file is sent. Scripts and styles are plain text: pages of the web
- * app may run scripts from this address, but never scripts that were uploaded.
+ * Returns the media type with which to serve a stored file. Scripts and stylesheets are served as
+ * plain text, because the web app may run scripts from this origin but must never run uploaded
+ * ones.
  */
 export function storedType(filename: string): string {
   const ending = ENDING.exec(filename)?.[1]?.toLowerCase() ?? ''
@@ -59,7 +65,7 @@ const APP_TYPES: Readonly<Record<string, string>> = {
   woff2: 'font/woff2',
 }
 
-/** The type of a file of the web app itself. */
+/** Returns the media type of one of the web app's own assets. */
 export function appType(filename: string): string {
   return APP_TYPES[ENDING.exec(filename)?.[1] ?? ''] ?? storedType(filename)
 }

@@ -1,4 +1,4 @@
-/** Byte ranges (RFC 9110, 14): parses them, and builds answers with several ranges. */
+/** Parses byte ranges (RFC 9110, 14) and builds multi-range responses. */
 import { randomUUID } from 'node:crypto'
 
 export interface ByteRange {
@@ -6,13 +6,13 @@ export interface ByteRange {
   length: number
 }
 
-/** Largest number of ranges in a request. For more ranges, the whole file is less work. */
+/** Maximum number of ranges in a request. Beyond this, sending the whole file is cheaper. */
 const RANGES_MAX = 64
 
 /**
- * Parses a `Range` header over `sizeBytes`. Returns `undefined` if the whole file should be sent:
- * without a range, for other units and malformed headers, and for ranges that together are longer
- * than the file.
+ * Parses a `Range` header for a file of `sizeBytes`. Returns `undefined` if the whole file should
+ * be sent instead: if the header is missing, malformed or uses another unit, or if the ranges add
+ * up to more than the file size.
  */
 export function parseRanges(
   header: string | undefined,
@@ -33,7 +33,10 @@ export function parseRanges(
   return ranges.length > 1 && bytes > sizeBytes ? undefined : ranges
 }
 
-/** Returns a range of length 0 if the file has none of its bytes. */
+/**
+ * Parses one range specifier. Returns an empty range if it lies outside the file, and undefined if
+ * it is malformed.
+ */
 function parseRange(spec: string, sizeBytes: number): ByteRange | undefined {
   const match = /^\s*(\d*)-(\d*)\s*$/.exec(spec)
   if (match === null) return undefined
@@ -50,10 +53,13 @@ function parseRange(spec: string, sizeBytes: number): ByteRange | undefined {
   return { offset, length: Math.max(0, end - offset) }
 }
 
-/** The body of an answer: text and ranges of the file, one after the other. */
+/** One part of a response body: either a range of the file or literal bytes. */
 export type BodyPart = ByteRange | Buffer
 
-/** Returns the body for several ranges (`multipart/byteranges`, RFC 9110, 14.6). */
+/**
+ * Returns the content type and body parts of a multi-range response (`multipart/byteranges`, RFC
+ * 9110, 14.6).
+ */
 export function multipartOf(ranges: readonly ByteRange[], type: string, sizeBytes: number) {
   const boundary = randomUUID()
   const parts: BodyPart[] = ranges.flatMap((range) => {
@@ -64,6 +70,7 @@ export function multipartOf(ranges: readonly ByteRange[], type: string, sizeByte
   return { type: `multipart/byteranges; boundary=${boundary}`, parts }
 }
 
+/** Formats the `Content-Range` value for a range, for example `bytes 0-99/1000`. */
 export function contentRange({ offset, length }: ByteRange, sizeBytes: number): string {
   return `bytes ${offset}-${offset + length - 1}/${sizeBytes}`
 }

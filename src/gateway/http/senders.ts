@@ -1,9 +1,10 @@
 /**
- * Finds out where a request comes from and which address its client has used, also behind reverse proxies. No other
- * code reads these facts from the socket or from forwarding headers.
+ * Determines where a request comes from and which URL its client used, even behind reverse proxies.
+ * No other code reads this information from the socket or from forwarding headers.
  *
- * Only `X-Forwarded-For` and `X-Forwarded-Proto` of trusted proxies are believed. Proxies that write these two usually pass
- * on a client's `Forwarded`, `X-Real-IP` and `X-Forwarded-Host` unchanged.
+ * Only `X-Forwarded-For` and `X-Forwarded-Proto` are honored, and only from trusted proxies.
+ * Proxies that set these two headers usually pass a client's `Forwarded`, `X-Real-IP` and
+ * `X-Forwarded-Host` through unchanged.
  */
 import { isIP } from 'node:net'
 import type { Log } from '../../observability/index.js'
@@ -11,13 +12,21 @@ import { isFromHere, Networks, unmapped } from './addresses.js'
 import type { HttpRequest, Sender } from './http.js'
 
 export interface SendersInit {
-  /** Origin of the node for its users, for example `https://drive.example.org`. @default none */
+  /**
+   * Origin at which users reach the node, for example `https://drive.example.org`.
+   *
+   * @default none
+   */
   publicUrl?: string | undefined
-  /** See {@link Networks}. @default none */
+  /**
+   * Networks of the reverse proxies whose forwarding headers are trusted; see {@link Networks}.
+   *
+   * @default none
+   */
   trustedProxies?: readonly string[] | undefined
 }
 
-/** Headers by which a proxy shows itself. */
+/** Headers whose presence indicates that a request came through a proxy. */
 const FORWARDING_HEADERS = [
   'x-forwarded-for',
   'x-forwarded-proto',
@@ -27,11 +36,15 @@ const FORWARDING_HEADERS = [
   'via',
 ]
 
+/** Identifies the client behind each request, taking trusted reverse proxies into account. */
 export class Senders {
   readonly #log: Log
   readonly #publicUrl: URL | undefined
   readonly #proxies: Networks
-  /** Looking an address up in a list of networks costs more than the rest, and it is the same for a whole connection. */
+  /**
+   * Cached network lookups per socket. They are the most expensive step, and their result is the
+   * same for the whole connection.
+   */
   readonly #peers = new WeakMap<object, { peer: string; isTrusted: boolean; isHere: boolean }>()
   #hasWarned = false
 
@@ -41,7 +54,10 @@ export class Senders {
     this.#proxies = new Networks(trustedProxies)
   }
 
-  /** If a trusted proxy has changed the `Host`, this also restores it in the request: S3 clients have signed it. */
+  /**
+   * Returns the sender of a request. If a trusted proxy rewrote the `Host` header, this also
+   * restores it in the request, because S3 clients sign it.
+   */
   of(request: HttpRequest): Sender {
     const { headers, socket } = request
     const { peer, isTrusted, isHere } = this.#peerOf(socket)
@@ -53,7 +69,7 @@ export class Senders {
       address: isTrusted ? this.#clientBehind(peer, listOf(headers['x-forwarded-for'])) : peer,
       origin,
       isSecure: origin.startsWith('https:'),
-      // A proxy may also send none of these headers.
+      // A trusted proxy never counts as local, because it may send no forwarding headers at all.
       isLocal: !isTrusted && !isForwarded && isHere,
     }
   }
@@ -68,7 +84,11 @@ export class Senders {
     return known
   }
 
-  /** Each proxy appends the address of its client. All entries before that of an untrusted client may be forged. */
+  /**
+   * Returns the client address from the `X-Forwarded-For` entries, which is the last one that isn't
+   * a trusted proxy. Each proxy appends the address of its own client, so any earlier entries may
+   * be forged.
+   */
   #clientBehind(proxy: string, entries: readonly string[]): string {
     let client = proxy
     for (let at = entries.length - 1; at >= 0; at--) {
@@ -92,13 +112,17 @@ export class Senders {
       if (headers.origin === url.origin || (isByProxy && url.protocol === 'https:'))
         return url.origin
     }
-    // The first proxy has seen the client. A client that forges this changes only its own cookies.
+    // The first entry comes from the proxy closest to the client. A client that forges it only
+    // affects its own cookies.
     const [forwarded] = isTrusted ? listOf(headers['x-forwarded-proto']) : []
     const isSecure = forwarded === undefined ? hasTls(request) : forwarded === 'https'
     return isSecure ? `https://${host.replace(/:443$/, '')}` : `http://${host.replace(/:80$/, '')}`
   }
 
-  /** By default, nginx and Apache send the address of the node. Many recipes for nginx drop the port. */
+  /**
+   * Restores the public host name in a proxied request. By default, nginx and Apache send the
+   * node's own address as `Host`, and many nginx configurations drop the port.
+   */
   #restoreHost(request: HttpRequest): void {
     const url = this.#publicUrl
     if (url === undefined) return
@@ -119,12 +143,15 @@ export class Senders {
   }
 }
 
-/** The name and port that the request is for, in both versions of HTTP. */
+/** Returns the host and port that a request is addressed to, for both HTTP/1.1 and HTTP/2. */
 export function hostOf({ headers }: Pick<HttpRequest, 'headers'>): string {
   return headers[':authority']?.toString() ?? headers.host ?? ''
 }
 
-/** Whether the connection to this node uses TLS. Behind a proxy, that of the client may differ. */
+/**
+ * Returns whether the connection to this node uses TLS. Behind a proxy, the client's own connection
+ * may differ.
+ */
 export function hasTls({ socket }: Pick<HttpRequest, 'socket'>): boolean {
   return 'encrypted' in socket && socket.encrypted === true
 }
@@ -134,7 +161,7 @@ function listOf(header: string | string[] | undefined): string[] {
   return `${header}`.split(',').map((entry) => entry.trim().toLowerCase())
 }
 
-/** Some proxies write `192.0.2.1:50123` and `[2001:db8::1]:50123`. */
+/** Strips the port that some proxies append, as in `192.0.2.1:50123` or `[2001:db8::1]:50123`. */
 function withoutPort(entry: string): string {
   return (/^\[(.*)\](?::\d+)?$/.exec(entry) ?? /^([\d.]+):\d+$/.exec(entry))?.[1] ?? entry
 }

@@ -4,7 +4,7 @@ import { parseXmlTree, type XmlTag } from '../../parsing/index.js'
 
 export const XML_HEAD = '<?xml version="1.0" encoding="UTF-8"?>\n'
 
-/** Elements that are text already. */
+/** XML markup that is already serialized, and is inserted without escaping. */
 export class XmlText {
   readonly text: string
 
@@ -18,12 +18,15 @@ export interface XmlFields {
   readonly [name: string]: XmlValue | readonly XmlValue[]
 }
 
-/** Returns a whole document. */
+/** Serializes a complete XML document whose root element is `name`. */
 export function xmlDocument(name: string, namespace: string, fields: XmlFields): string {
   return `${XML_HEAD}<${name} xmlns="${namespace}">${fieldsOf(fields)}</${name}>`
 }
 
-/** Fields with the value `undefined` are left out. A list becomes one element for each value. */
+/**
+ * Serializes one XML element. Fields that are `undefined` are omitted, and a list becomes one
+ * element per value.
+ */
 export function element(name: string, value: XmlValue): string {
   if (value === undefined) return ''
   if (value instanceof XmlText) return `<${name}>${value.text}</${name}>`
@@ -56,21 +59,25 @@ const ESCAPES: Record<string, string> = {
 // biome-ignore lint/suspicious/noControlCharactersInRegex: XML can't contain them
 const FORBIDDEN = /[\0-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff]/g
 
+/** Escapes text for use in XML. Characters that XML doesn't allow are replaced with U+FFFD. */
 export function escapeXml(text: string): string {
   if (!/[^ !#-%'-;=?-~]/.test(text)) return text
   return text.replace(/[&<>"\r]/g, (char) => ESCAPES[char]!).replace(FORBIDDEN, '\ufffd')
 }
 
-/** An element without text. Its fields are its elements, each in a list because it may be repeated. */
+/**
+ * A parsed element without text content. It maps each child name to a list, because children may be
+ * repeated.
+ */
 export interface XmlElement {
   readonly [name: string]: readonly (XmlElement | string)[]
 }
 
 /**
- * Parses a document. Leaves out attributes, prefixes of names, and text between elements.
+ * Parses an XML document, dropping attributes, namespace prefixes and text between elements.
  *
- * @param root the name of its only element
- * @throws INVALID_ARGUMENT
+ * @param root the expected name of the root element
+ * @throws INVALID_ARGUMENT if the XML is malformed or has a different root element
  */
 export async function parseXml(text: string, root: string): Promise<XmlElement> {
   const tag = await parseXmlTree(text)
@@ -98,18 +105,24 @@ function nameOf({ name }: XmlTag): string {
   return name.slice(name.indexOf(':') + 1)
 }
 
-/** The text of an element that may be there once. */
+/**
+ * Returns the text of the first child element with this name, or undefined if it is missing or has
+ * child elements.
+ */
 export function textOf(element: XmlElement, name: string): string | undefined {
   const value = element[name]?.[0]
   return typeof value === 'string' ? value : undefined
 }
 
-/** The texts of an element that may be there several times. */
+/** Returns the text of every child element with this name. */
 export function textsOf(element: XmlElement, name: string): string[] {
   return (element[name] ?? []).filter((value) => typeof value === 'string')
 }
 
-/** The elements with this name that have elements themselves. */
+/**
+ * Returns the child elements with this name. A child that contains only text is returned as an
+ * empty element.
+ */
 export function elementsOf(element: XmlElement, name: string): XmlElement[] {
   return (element[name] ?? []).map((value) => (typeof value === 'string' ? {} : value))
 }

@@ -1,14 +1,15 @@
 /**
- * Writes a zip file while its content streams by: without compression, because most large files are
- * compressed already, and with ZIP64 where sizes need it. The format: PKWARE's APPNOTE.TXT.
+ * Streaming zip writer. Files are stored uncompressed, because most large files are already
+ * compressed, and ZIP64 is used where sizes require it. The format is specified in PKWARE's
+ * APPNOTE.TXT.
  */
 import { crc32 } from '../../base/index.js'
 
 const MAX_U16 = 0xffff
 const MAX_U32 = 0xffff_ffff
-/** Names are UTF-8. */
+/** Header flag that marks the file name as UTF-8. */
 const FLAG_UTF8 = 0x0800
-/** Checksum and sizes follow the content. */
+/** Header flag that says the checksum and sizes follow the file data, in a data descriptor. */
 const FLAG_DESCRIPTOR = 0x0008
 const MADE_ON_UNIX = 3 << 8
 const VERSION = 20
@@ -16,9 +17,9 @@ const VERSION_ZIP64 = 45
 const DOS_DIRECTORY = 0x10
 
 export interface ZipEntry {
-  /** Path with slashes. Folders end with one. */
+  /** Slash-separated path of the entry. A folder's path ends with a slash. */
   name: string
-  /** POSIX mode with the type of the file. */
+  /** POSIX mode, including the file type bits. */
   mode: number
   mtimeMs: number
 }
@@ -31,17 +32,20 @@ interface Written extends ZipEntry {
 }
 
 /**
- * Returns the headers of a zip file. The caller writes the result of each method, and the bytes of the files
- * between them.
+ * Generates the headers and trailers of a zip file. The caller writes out the result of each
+ * method, with the file data in between.
  */
 export class ZipWriter {
   #offset = 0
   #count = 0
-  /** The list of entries at the end of the file. */
+  /** The central directory, which is written at the end of the zip file. */
   readonly #directory: Buffer[] = []
   #open: (Written & { isLarge: boolean }) | undefined
 
-  /** Begins a file. Its content goes through {@link add}, and {@link end} ends it. */
+  /**
+   * Starts a file and returns its local header. Pass its data to {@link add}, then call
+   * {@link end}.
+   */
   begin(entry: ZipEntry, sizeBytes: number): Buffer {
     const isLarge = sizeBytes >= MAX_U32
     this.#open = {
@@ -55,6 +59,7 @@ export class ZipWriter {
     return this.#write(localHeader(this.#open, isLarge))
   }
 
+  /** Adds data to the current file's checksum and size. The caller writes the data itself. */
   add(piece: Uint8Array): void {
     const file = this.#open!
     file.crc = crc32(piece, file.crc)
@@ -62,6 +67,7 @@ export class ZipWriter {
     this.#offset += piece.length
   }
 
+  /** Finishes the current file and returns its data descriptor. */
   end(): Buffer {
     const { isLarge, ...file } = this.#open!
     this.#list(file)
@@ -72,7 +78,9 @@ export class ZipWriter {
     )
   }
 
-  /** Writes a folder, or a symbolic link with its target. */
+  /**
+   * Returns the complete entry for a folder, or for a symbolic link with its target as `content`.
+   */
   small(entry: ZipEntry, content: Buffer = Buffer.alloc(0)): Buffer {
     const sizeBytes = content.length
     const written = { ...entry, flags: FLAG_UTF8, offset: this.#offset, sizeBytes }
@@ -81,7 +89,7 @@ export class ZipWriter {
     return this.#write(Buffer.concat([localHeader(file, false), content]))
   }
 
-  /** Returns the end of the zip file. */
+  /** Returns the central directory and end records that complete the zip file. */
   finish(): Buffer[] {
     const start = this.#offset
     const size = this.#directory.reduce((sum, { length }) => sum + length, 0)
@@ -129,7 +137,7 @@ function localHeader(file: Written, isLarge: boolean): Buffer {
   const name = Buffer.from(file.name)
   const extra = Buffer.concat([
     timeField(file.mtimeMs),
-    // The sizes themselves follow the content.
+    // The actual sizes follow the file data.
     isLarge ? fields([2, 1], [2, 16], [8, 0], [8, 0]) : Buffer.alloc(0),
   ])
   const sizeBytes = isLarge ? MAX_U32 : file.sizeBytes
@@ -170,7 +178,7 @@ function directoryHeader(file: Written): Buffer {
   return Buffer.concat([head, name, extra])
 }
 
-/** The fields that both headers of a file have. */
+/** Returns the fields that a file's local header and central directory header have in common. */
 function common({ flags, mtimeMs, crc }: Written, stored: number, original: number): Field[] {
   const at = new Date(mtimeMs)
   const year = Math.min(Math.max(at.getFullYear(), 1980), 2107)
@@ -187,7 +195,10 @@ function common({ flags, mtimeMs, crc }: Written, stored: number, original: numb
   ]
 }
 
-/** The time in UTC. The one in the headers is a local time without a zone. */
+/**
+ * Returns the extra field with the modification time in UTC, because the header's own timestamp is
+ * local time without a zone.
+ */
 function timeField(mtimeMs: number): Buffer {
   const seconds = Math.floor(mtimeMs / 1000)
   if (seconds < 0 || seconds > 0x7fff_ffff) return Buffer.alloc(0)
@@ -196,7 +207,7 @@ function timeField(mtimeMs: number): Buffer {
 
 type Field = readonly [bytes: 1 | 2 | 4 | 8, value: number]
 
-/** Little-endian. */
+/** Encodes a list of integer fields in little-endian byte order. */
 function fields(...list: readonly Field[]): Buffer {
   const buffer = Buffer.alloc(list.reduce((sum, [bytes]) => sum + bytes, 0))
   let at = 0

@@ -1,4 +1,4 @@
-/** The memory that the calls of the API may use, and what one call holds of it. See docs/decisions/0099. */
+/** The memory budget for API calls, and each call's share of it. See docs/decisions/0099. */
 import {
   type AbortOptions,
   DpsError,
@@ -11,26 +11,46 @@ import {
 const KIB = 1024
 const MIB = 1024 * KIB
 
-/** What every call counts for: its headers, its objects, and a request and an answer of this size. */
+/**
+ * Base memory charged to every call. It covers the call's headers and objects, and a request and
+ * response of up to this size.
+ */
 export const CALL_BYTES = 64 * KIB
-/** For an upload: a chunk that is being filled, and the bytes that wait to be hashed or read. */
+/**
+ * Memory reserved for an upload: the chunk being filled, plus the data waiting to be hashed or
+ * read.
+ */
 export const UPLOAD_BYTES = 3 * MIB
-/** For a listing: one page as objects and as text. Listings also take much CPU time, so few should run at once. */
+/**
+ * Memory reserved for a listing: one page, both as objects and as text. Listings are also
+ * CPU-intensive, so only a few should run at once.
+ */
 export const LISTING_BYTES = 8 * MIB
 
-/** For a body of XML and its elements. Parsers refuse more elements than fit into the largest result. */
+/**
+ * Returns the memory to reserve for parsing an XML body of the given size. Parsers reject documents
+ * with more elements than the maximum reservation can hold.
+ */
 export function xmlBytes(bodyBytes: number): number {
   return Math.min(32 * bodyBytes, 32 * MIB)
 }
 
-/** While calls wait for memory, a client that holds some and moves nothing for one or two of these is disconnected. */
+/**
+ * Stall detection interval. While other calls are waiting for memory, a client that holds memory
+ * and transfers nothing for one to two intervals is disconnected.
+ */
 export const STALL_MS = 15_000
-/** The message of a call may be on its way for this many times the silence that is allowed: an hour, or 4 MiB at 10 kbit/s. */
+/**
+ * How many idle timeouts one message may take to transfer. This allows an hour, or 4 MiB at 10
+ * kbit/s.
+ */
 export const SLOW_MESSAGE_FACTOR = 60
-/** An answer of this size costs no more than its connection. */
+/** Responses up to this size are not counted, because they cost no more than their connection. */
 const SMALL_ANSWER_BYTES = 16 * KIB
 
-/** The caller has too many of something. It may try again after `retryAfterS` seconds. */
+/**
+ * Error for a caller that has exceeded a limit. The caller may retry after `retryAfterS` seconds.
+ */
 export class TooManyError extends DpsError {
   readonly retryAfterS: number
 
@@ -43,28 +63,40 @@ export class TooManyError extends DpsError {
 export type PartSizes = (part: 'calls' | 'requests' | 'answers') => number
 
 /**
- * The parts are separate because a client may need all of them to go on: one that copies files feeds its uploads from
- * its downloads. A call takes them in this order, so no two calls wait for each other.
+ * The API's memory budget, split into pools for calls, requests and responses. The pools are
+ * separate because a client may need all of them to make progress: a client that copies files feeds
+ * its uploads from its downloads. Every call acquires them in that order, which prevents deadlocks.
  */
 export class MemoryBudget {
-  /** For calls, and for bytes that arrive whether the node wants them or not. Calls beyond it are refused. */
+  /**
+   * Pool for the calls themselves, and for data that arrives without flow control. When it is
+   * exhausted, calls are rejected.
+   */
   readonly calls: FairLimit
-  /** For bodies that are read and decoded, and for the work on them. Calls beyond it wait. */
+  /** Pool for reading, decoding and processing request bodies. When it is exhausted, calls wait. */
   readonly requests: FairLimit
-  /** For answers, until their clients have read them. Calls beyond it wait. */
+  /** Pool for responses that their clients have not read yet. When it is exhausted, calls wait. */
   readonly answers: FairLimit
-  /** The calls that hold more than {@link CALL_BYTES} and can wait for their clients. */
+  /** The calls that hold memory beyond {@link CALL_BYTES} and could be stalled by their clients. */
   readonly holders = new Set<CallMemory>()
   #stallTimer: NodeJS.Timeout | undefined
 
-  /** @param bytesOf the size of each part, for all people together. One person gets less than half */
+  /**
+   * Creates the three pools.
+   *
+   * @param bytesOf returns the total size of a pool across all users. A single user gets less than
+   *   half of it
+   */
   constructor(bytesOf: PartSizes = memoryFor) {
     this.calls = new FairLimit(bytesOf('calls'))
     this.requests = new FairLimit(bytesOf('requests'))
     this.answers = new FairLimit(bytesOf('answers'))
   }
 
-  /** Call it when a call begins to wait. Guests and strangers share a party, so one must not block it for ever. */
+  /**
+   * Starts checking for stalled clients. Call this when a call starts waiting for memory. Guests
+   * and strangers share a party, so one stalled client must not block that party forever.
+   */
   watchStalls(): void {
     this.#stallTimer ??= setTimeout(() => {
       this.#stallTimer = undefined
@@ -79,22 +111,29 @@ export class MemoryBudget {
   }
 }
 
-/** The client of a call, as far as it can keep memory in use. */
+/**
+ * The client of a call, with the operations needed to detect and end a stall that ties up memory.
+ */
 export interface AwaitedClient {
-  /** Whether the call can't go on until the client sends or reads. */
+  /** Returns whether the call is blocked until the client sends or reads data. */
   isAwaited(): boolean
   disconnect(): void
 }
 
-/** What one call holds of the parts for requests and answers. The size of an answer counts even if it wasn't reserved. */
+/**
+ * Tracks the memory that one call holds in the request and response pools. A response is counted
+ * even if no memory was reserved for it.
+ */
 export class CallMemory {
   readonly party: Party
-  /** Set it whenever bytes have come from the client or gone to it. */
+  /**
+   * Progress flag for stall detection. Set it whenever data is received from or sent to the client.
+   */
   hasMoved = true
   readonly #budget: MemoryBudget
   readonly #client: AwaitedClient | undefined
   #requestBytes = 0
-  /** The larger one of these two counts. */
+  /** Reserved and unsent response bytes. The larger of the two is charged. */
   #reservedBytes = 0
   #unsentBytes = 0
   #isAnswered = false
@@ -105,16 +144,21 @@ export class CallMemory {
     this.#client = client
   }
 
-  /** Whether answers may keep more than one piece in memory, which makes them faster. */
+  /**
+   * Whether enough memory is free for responses to queue more than one buffer, which makes them
+   * faster.
+   */
   get hasPlenty(): boolean {
     const { answers } = this.#budget
     return answers.used < answers.total / 8
   }
 
   /**
-   * Reserves memory until {@link endWork}. Call it before {@link reserveAnswer}. Only the first reservation waits.
+   * Reserves request memory until {@link endWork} is called. Call this before
+   * {@link reserveAnswer}. Only the first reservation can wait.
    *
-   * @returns undefined if there is room at once. The promise rejects with the signal's reason
+   * @returns undefined if the memory is available immediately, and otherwise a promise that rejects
+   *   with the signal's reason on abort
    */
   reserveRequest(bytes: number, options: AbortOptions): Promise<void> | undefined {
     if (bytes <= Math.max(CALL_BYTES, this.#requestBytes)) return undefined
@@ -123,7 +167,10 @@ export class CallMemory {
     return this.#acquire(this.#budget.requests, bytes, enter, options)
   }
 
-  /** Like {@link reserveRequest}, until {@link endAnswer}. So an answer that has begun never waits for others. */
+  /**
+   * Reserves response memory until {@link endAnswer} is called. As with {@link reserveRequest},
+   * only the first reservation can wait, so a response that has started never waits for others.
+   */
   reserveAnswer(bytes: number, options: AbortOptions): Promise<void> | undefined {
     if (bytes <= Math.max(CALL_BYTES, this.#reservedBytes)) return undefined
     const enter = () => this.setReserved(bytes)
@@ -131,16 +178,20 @@ export class CallMemory {
     return this.#acquire(this.#budget.answers, bytes, enter, options)
   }
 
+  /** Number of bytes currently reserved for the response. */
   get reservedBytes(): number {
     return this.#reservedBytes
   }
 
-  /** Corrects the reservation for the answer. */
+  /** Adjusts the memory reserved for the response, without waiting. */
   setReserved(bytes: number): void {
     this.#setAnswer(bytes, this.#unsentBytes)
   }
 
-  /** Counts the bytes that wait for the client. Disconnects it if its party has far more than its share. */
+  /**
+   * Records how many bytes are waiting to be sent to the client. Disconnects the client if its
+   * party uses far more than its share.
+   */
   setUnsent(bytes: number): void {
     const hasGrown = bytes > Math.max(SMALL_ANSWER_BYTES, this.#unsentBytes)
     this.hasMoved = true
@@ -151,18 +202,27 @@ export class CallMemory {
     if (answers.usedBy({ name }) > 0.75 * answers.total) this.#client?.disconnect()
   }
 
-  /** Call it when the handler has returned. That may be long after the call was cancelled. */
+  /**
+   * Releases the request memory. Call this when the handler returns, which may be long after the
+   * call was cancelled.
+   */
   endWork(): void {
     this.#setRequest(0)
   }
 
-  /** Call it when the client has the answer, or is gone. Nothing is counted for the answer afterwards. */
+  /**
+   * Releases the response memory and stops counting it. Call this when the client has received the
+   * response or disconnected.
+   */
   endAnswer(): void {
     this.#setAnswer(0, 0)
     this.#isAnswered = true
   }
 
-  /** Disconnects the client if it has moved nothing since the last call of this method. */
+  /**
+   * Disconnects the client if the call is waiting for it and no data was transferred since the
+   * previous check.
+   */
   endIfStalled(): void {
     if (!this.hasMoved && this.#client?.isAwaited()) this.#client.disconnect()
     this.hasMoved = false

@@ -1,4 +1,7 @@
-/** How rclone gets the SHA-1 of files that were not uploaded to these addresses. See docs/decisions/0155. */
+/**
+ * Provides rclone with SHA-1 checksums for files that were not uploaded through the Nextcloud
+ * endpoints. See docs/decisions/0155.
+ */
 import { Deadline, DpsError } from '../../base/index.js'
 import { hashContent, UPLOAD_HASH_TYPES } from '../../drive/index.js'
 import { openOptionsOf } from '../routes/byte-transfer.js'
@@ -8,15 +11,21 @@ import type { EntryCheck } from '../webdav/property-operations.js'
 import { type DavRequest, headerOf, notFound, sendStatus, statOf } from '../webdav/request.js'
 import { OC } from '../webdav/xml.js'
 
-/** Below the minute after which many proxies give up. rclone repeats the request. */
+/**
+ * Maximum time that a request waits for checksums. It is below the one-minute timeout of many
+ * proxies. rclone retries the request.
+ */
 const WAIT_MS = 45_000
 
-/** The form of `OC-Checksum` and `oc:checksum`. */
+/** Formats a digest as `TYPE:hex`, the format of `OC-Checksum` and `oc:checksum`. */
 export function checksumText(type: string, digest: Uint8Array): string {
   return `${type}:${Buffer.from(digest).toString('hex')}`
 }
 
-/** PATCH with `X-Recalculate-Hash`. Reads the file, unless its hash is known. */
+/**
+ * Handles a PATCH with `X-Recalculate-Hash` by returning the file's checksum in `OC-Checksum`. The
+ * file is read only if that hash is not already known.
+ */
 export async function sendChecksum(request: DavRequest): Promise<void> {
   const { namespace, http, call, path } = request
   const type = headerOf(request, 'x-recalculate-hash')?.toUpperCase() ?? ''
@@ -38,7 +47,12 @@ export async function sendChecksum(request: DavRequest): Promise<void> {
   sendStatus(request, 204)
 }
 
-/** `rclone sync --checksum` takes a file without a SHA-1 for unchanged. So rclone gets a listing with them, or an error. */
+/**
+ * Ensures that a listing for rclone includes the SHA-1 of every file, or else fails. This is
+ * necessary because `rclone sync --checksum` treats a file without a SHA-1 as unchanged.
+ * @returns a check to run on each listed entry, or undefined if the request is not a checksum
+ *   request from rclone
+ */
 export async function prepareChecksums(
   request: DavRequest,
   wanted: WantedProperties,
@@ -48,7 +62,7 @@ export async function prepareChecksums(
   if (!namedIn(wanted).some((property) => keyOf(property) === `${OC} checksums`)) return undefined
   const info = await statOf(request, request.path)
   if (info?.kind === 'file' ? info.sha1 === undefined : info && depth > 0) await awaitSha1(request)
-  // A file may have been written meanwhile.
+  // A file may have been written in the meantime.
   return ({ kind, sha1, path }) => {
     if (kind === 'file' && sha1 === undefined)
       throw new DpsError('UNAVAILABLE', `${path} has no SHA-1 yet`, { hint: 'try again' })
@@ -56,10 +70,11 @@ export async function prepareChecksums(
 }
 
 /**
- * Waits until the file, or the files in the folder, have a SHA-1.
+ * Waits until the requested file, or every file in the requested folder, has a SHA-1.
  *
- * @throws UNAVAILABLE if that takes too long (the work goes on), or if a file can't be read
- * @throws DavError 409 if a file is cold, unless the request has `X-Recalculate-Hash`: providers charge for downloads
+ * @throws UNAVAILABLE on timeout (hashing continues in the background), or if a file can't be read
+ * @throws DavError 409 if a file is in cold storage and the request has no `X-Recalculate-Hash`,
+ *   because providers charge for downloads
  */
 async function awaitSha1(request: DavRequest): Promise<void> {
   const { namespace, call, path } = request
@@ -75,7 +90,7 @@ async function awaitSha1(request: DavRequest): Promise<void> {
   const deadline = new Deadline(WAIT_MS, late, call.options)
   const unhashed = await deadline.race(work).finally(() => deadline.clear())
   if (unhashed === undefined) return
-  // With that vendor alone, rclone would compare only sizes.
+  // With `--webdav-vendor other` alone, rclone would compare only file sizes.
   const withoutChecksums = 'use rclone with --webdav-vendor other --ignore-times'
   if (unhashed.why === 'unreadable')
     throw new DpsError('UNAVAILABLE', `${unhashed.path} has no SHA-1 yet, and can't be read now`, {

@@ -1,8 +1,10 @@
 /**
- * Chunked upload: MKCOL begins it, PUT sends a chunk, PROPFIND lists those that have arrived, and a MOVE of `.file` joins
- * them. Version 2 names the destination from the start, version 1 ("NG") only in the MOVE.
+ * Nextcloud's chunked upload. MKCOL starts an upload, PUT sends a chunk, PROPFIND lists the chunks
+ * received so far, and a MOVE of `.file` assembles them into the file. Version 2 of the protocol
+ * specifies the destination from the start, whereas version 1 ("NG") specifies it only in the MOVE.
  *
- * The path of these requests is `/<user>/<upload>/<chunk>`, and none of the namespace.
+ * The path of these requests has the form `/<user>/<upload>/<chunk>`. It is not a path in the
+ * namespace.
  */
 import { writablePaths } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
@@ -32,10 +34,14 @@ import { dav, documentOf } from '../webdav/xml.js'
 export const UPLOADS = '/remote.php/dav/uploads'
 
 const UPLOAD = /^\/[^/]{1,255}\/([^/]{1,255})$/
-/** The name of a chunk is its number, its offset, or its range of bytes. */
+/**
+ * Matches the path of a chunk. A chunk is named after its sequence number, its offset or its byte
+ * range.
+ */
 const CHUNK = /^\/[^/]+\/([^/]+)\/(\d{1,16}(?:-\d{1,16})?)$/
 const JOINED = /^\/[^/]+\/([^/]+)\/\.file$/
 
+/** Handles MKCOL by starting a chunked upload. Responds with 405 if the upload already exists. */
 export async function beginUpload(request: DavRequest): Promise<void> {
   const { namespace, call } = request
   const { upload } = targetOf(request, UPLOAD)
@@ -47,13 +53,18 @@ export async function beginUpload(request: DavRequest): Promise<void> {
   sendStatus(request, 201)
 }
 
-/** The destination only chooses the quota here, so an unusable one is ignored. The MOVE checks it. */
+/**
+ * Returns the paths where the uploaded file may end up. At this point the destination only
+ * determines which quota applies, so an unusable destination is ignored. It is validated later, by
+ * the MOVE.
+ */
 function possiblePaths(request: DavRequest): string[] {
   const { principal } = request.call
   const anywhere = writablePaths(principal).map((folder) => joinPath(folder, '.file'))
   try {
     const path = destinationOf(request)
-    // One of the caller's folders itself would count for the folder above it, which may have no quota.
+    // If the destination were one of the caller's top-level folders, the upload would count against
+    // the parent folder, which may have no quota.
     const isUsable = writeScopeOf(principal).has(path) && !principal.paths.includes(path)
     return isUsable ? [path] : anywhere
   } catch {
@@ -61,6 +72,7 @@ function possiblePaths(request: DavRequest): string[] {
   }
 }
 
+/** Handles PUT by storing the request body as one chunk of an upload. */
 export async function putChunk(request: DavRequest): Promise<void> {
   const { namespace, call } = request
   const { upload, chunk } = targetOf(request, CHUNK)
@@ -70,6 +82,10 @@ export async function putChunk(request: DavRequest): Promise<void> {
   sendStatus(request, 201)
 }
 
+/**
+ * Handles PROPFIND by listing the names and sizes of the chunks received so far, which lets a
+ * client resume the upload.
+ */
 export async function listChunks(request: DavRequest): Promise<void> {
   const { namespace, http, call, path } = request
   const { upload } = targetOf(request, UPLOAD)
@@ -92,12 +108,17 @@ export async function listChunks(request: DavRequest): Promise<void> {
   http.response.end()
 }
 
+/** Handles DELETE by removing one chunk or the entire upload, depending on the path. */
 export async function removeChunks(request: DavRequest): Promise<void> {
   const { upload, chunk } = targetOf(request, UPLOAD.test(request.path) ? UPLOAD : CHUNK)
   await request.namespace.chunked.remove(upload, chunk, request.call.options)
   sendStatus(request, 204)
 }
 
+/**
+ * Handles the MOVE of `.file` by assembling the chunks, in numeric order, into the destination
+ * file. If chunks are missing or the checksum doesn't match, the upload is discarded.
+ */
 export async function joinChunks(request: DavRequest): Promise<void> {
   const { namespace, http, call } = request
   const { chunked } = namespace
@@ -114,7 +135,7 @@ export async function joinChunks(request: DavRequest): Promise<void> {
       if (checksum)
         checkDigest(await chunked.digest(upload, chunks, checksum.type, call.options), checksum)
     } catch (error) {
-      // Otherwise the app would continue with the same wrong chunks, again and again.
+      // Discard the upload, because the app would otherwise keep retrying with the same bad chunks.
       if (error instanceof DavError) await chunked.remove(upload, undefined, call.options)
       throw error
     }
@@ -130,7 +151,10 @@ export async function joinChunks(request: DavRequest): Promise<void> {
   })
 }
 
-/** The Android app doesn't tell the size of the file. Then only the names show whether a chunk is missing. */
+/**
+ * Throws a `DavError` 400 if a chunk is missing. The Android app doesn't send the total file size,
+ * in which case a gap can only be detected from the chunk names.
+ */
 function checkComplete(chunks: readonly UploadedChunk[], totalBytes: number | undefined): void {
   const [first] = chunks
   if (first === undefined) throw new DavError(400, 'the upload has no chunks')

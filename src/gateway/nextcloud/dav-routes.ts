@@ -1,4 +1,4 @@
-/** The operations of WebDAV at Nextcloud's addresses, and those of chunked uploads. */
+/** Routes for the WebDAV operations and chunked uploads under Nextcloud's URLs. */
 
 import type { Verb } from '../access/principal.js'
 import type { ApiCall } from '../api/api-call.js'
@@ -65,6 +65,7 @@ const CHUNK_OPERATIONS: readonly [method: string, name: string, run: DavOperatio
   ['DELETE', 'removeChunks', removeChunks],
 ]
 
+/** Returns the routes for file operations, chunked uploads and searches under `/remote.php`. */
 export function nextcloudDavRoutes(components: DavComponents & SearchComponents): Route[] {
   const requestOf = async (http: HttpCall, call: ApiCall) => {
     return { ...components, http, call, dialect: await dialectOf(components, http.path, call) }
@@ -88,7 +89,7 @@ export function nextcloudDavRoutes(components: DavComponents & SearchComponents)
       verb,
       audit: auditOf(method),
     }
-    // The Android app and GNOME Online Accounts check their logins at the root.
+    // The Android app and GNOME Online Accounts verify their credentials against the root URL.
     const paths = ['OPTIONS', 'HEAD'].includes(method) ? [...DAV_ROOT, ...FILES] : FILES
     return paths.map((path) => ({ ...route, path }))
   })
@@ -113,13 +114,19 @@ export function nextcloudDavRoutes(components: DavComponents & SearchComponents)
   return [...files, ...chunks, ...searches]
 }
 
-/** The Android app searches only if this allows it. Unlike at `/dav/`, it needs a login. */
+/**
+ * Handles OPTIONS. The Android app only searches if the response lists SEARCH. Unlike OPTIONS at
+ * `/dav/`, this requires authentication.
+ */
 async function options({ http }: DavRequest): Promise<void> {
   const methods = [...FILE_OPERATIONS.map(([method]) => method), 'SEARCH']
   sendOptions(http, methods, ['nextcloud-checksum-update'])
 }
 
-/** The Android app asks with HEAD whether a folder exists. Other programs check their login with a GET of the top folder. */
+/**
+ * Handles GET and HEAD. The Android app sends HEAD to check whether a folder exists, and other
+ * clients verify their credentials with a GET of the root folder, so both must succeed.
+ */
 async function read(request: DavRequest): Promise<void> {
   const { http, call, path } = request
   const isHead = http.request.method === 'HEAD'

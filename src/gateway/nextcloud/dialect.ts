@@ -1,4 +1,4 @@
-/** What Nextcloud adds to WebDAV: its addresses, entity tags of folders, and properties. */
+/** Nextcloud's extensions to WebDAV: its URLs, ETags for folders, and additional properties. */
 import { createHash } from 'node:crypto'
 import { posix } from 'node:path'
 import { isForS3Only, plainPath } from '../../metadata/index.js'
@@ -21,11 +21,17 @@ import { DAV, NC, OC, type XmlName, xmlOf } from '../webdav/xml.js'
 import { checksumText } from './checksum-operations.js'
 import { type FilePaths, fileIdOf, longIdOf } from './file-ids.js'
 
-/** The name of the user in an address means nothing: the login decides what a caller sees. */
+/**
+ * Matches the WebDAV root of a URL path. The user name in it is ignored, because the credentials
+ * determine what a caller sees.
+ */
 const ROOT = /^\/remote\.php\/(webdav|dav\/files\/[^/]*)(?=\/|$)/
 const WITH_PREVIEW = /^(image\/(jpeg|png|webp|heic)$|video\/)/
 export const FAVORITE = `${OC} favorite`
-/** The iOS app stores the id of a live photo's video here, and the other way round. */
+/**
+ * Property in which the iOS app links a live photo to its video, and vice versa, by storing the
+ * other file's ID.
+ */
 const LIVE_PHOTO = `${NC} metadata-files-live-photo`
 
 export interface DialectComponents {
@@ -39,13 +45,19 @@ export interface DialectComponents {
 interface Viewer extends Pick<DialectComponents, 'filePaths'> {
   principal: Principal
   setBackId: string
-  /** Changes when the drive is replaced or set back. */
+  /** Identifies the state of the drive. It changes when the drive is replaced or rolled back. */
   fingerprint: string
-  /** The ids of entries. Only read if the request asks for them. */
+  /**
+   * IDs of the entries that the caller has starred. They are only loaded if the request asks for
+   * them.
+   */
   favorites?: ReadonlySet<number>
 }
 
-/** Apps show the files of another owner as shares. */
+/**
+ * Reports the caller as the owner of every file, because apps display files with a different owner
+ * as shares.
+ */
 const ownerOf = (_: PathInfo, { principal }: Viewer) => escapeXml(loginNameOf(principal.user))
 
 const PROPERTIES: Readonly<Record<string, (info: PathInfo, viewer: Viewer) => string | undefined>> =
@@ -64,7 +76,8 @@ const PROPERTIES: Readonly<Record<string, (info: PathInfo, viewer: Viewer) => st
       const text = known.filter((each) => each !== undefined).join(' ')
       return text === '' ? undefined : xmlOf({ namespace: OC, name: 'checksum' }, text)
     },
-    // When it changes, the desktop client uploads the files that are missing, and doesn't delete them.
+    // When the fingerprint changes, the desktop client uploads files that are missing on the server
+    // instead of deleting them locally.
     [`${OC} data-fingerprint`]: (_, { fingerprint }) => escapeXml(fingerprint),
     [`${NC} has-preview`]: (info, { filePaths }) => {
       const hasPreview = info.kind === 'file' && WITH_PREVIEW.test(mediaTypeOf(info))
@@ -79,17 +92,20 @@ export const NEXTCLOUD_PROPERTIES: readonly XmlName[] = Object.keys(PROPERTIES).
   return { namespace, name }
 })
 
-/** Without parameters. */
+/** Returns the media type of an entry, without parameters such as the charset. */
 export function mediaTypeOf({ name, kind }: Pick<PathInfo, 'name' | 'kind'>): string {
   return kind === 'directory' ? 'httpd/unix-directory' : storedType(name).split(';')[0]!
 }
 
-/** In seconds, and at least 1: the desktop client skips a file with an earlier time. */
+/**
+ * Returns the modification time in seconds since the epoch. The result is at least 1, because the
+ * desktop client skips files with an earlier time.
+ */
 export function modifiedSOf(info: Pick<PathInfo, 'attributes'>): number {
   return Math.max(1, Math.floor(mtimeOf(info) / 1000))
 }
 
-/** The ids of the entries that have a star of the caller. */
+/** Returns the IDs of the entries that the caller has starred. */
 export async function favoritesOf(
   { namespace }: Pick<DialectComponents, 'namespace'>,
   { options, scope }: ApiCall,
@@ -100,7 +116,10 @@ export async function favoritesOf(
   return ids
 }
 
-/** @param address the path of the request. Answers use the same root */
+/**
+ * Creates the Nextcloud dialect of WebDAV for one request.
+ * @param address the URL path of the request. Responses use the same root
+ */
 export async function dialectOf(
   components: DialectComponents,
   address: string,
@@ -112,7 +131,8 @@ export async function dialectOf(
   const fingerprint = devices.clusterId() + setBackId
   const viewer: Viewer = { principal, filePaths, setBackId, fingerprint }
   const setters: Record<string, (path: string, text: string) => Promise<void>> = {
-    // rclone repeats them when it sets a time. The node reports only those that it has computed.
+    // rclone sends the checksums back when it sets a modification time. They are ignored, because
+    // the node only reports checksums that it computed itself.
     [`${OC} checksums`]: async () => {},
     [FAVORITE]: (path, text) => namespace.stars.set([path], ['1', 'true'].includes(text), options),
   }
@@ -124,7 +144,8 @@ export async function dialectOf(
     keepsSha1: true,
     etagOf: (info) => (info?.kind === 'directory' ? folderEtag(info, viewer) : PLAIN.etagOf(info)),
     properties: {
-      // Also those that we lack. Otherwise one person could set properties that steer the apps of others.
+      // This includes properties that we don't implement. Otherwise one user could set properties
+      // that affect the behaviour of other users' apps.
       has: (property) => [OC, NC].includes(property.namespace) && keyOf(property) !== LIVE_PHOTO,
       contentOf: (property, info) => PROPERTIES[keyOf(property)]?.(info, viewer),
       setterOf: (property) => setters[keyOf(property)],
@@ -137,7 +158,7 @@ export async function dialectOf(
       },
     },
     headersOf: (info, etag) => {
-      // The app may ask for the file by its id next.
+      // The app may request the file by its ID next.
       filePaths.remember(info)
       return {
         'oc-fileid': longIdOf(info, setBackId),
@@ -153,14 +174,18 @@ export async function dialectOf(
 function filePathIn(address: string): string | undefined {
   const root = ROOT.exec(address)?.[0]
   if (root === undefined) return undefined
-  // Apps join paths with and without slashes at their ends.
+  // Apps are inconsistent about leading and trailing slashes when they join paths.
   const path = plainPath(pathIn(address.slice(root.length).replace(/\/+/g, '/'), ''))
-  // Listings hide it. An app would upload a folder with this name, miss it later, and delete its own.
+  // Listings hide this name. An app would upload such a folder, later find it missing on the
+  // server, and delete its local copy.
   if (isForS3Only(path)) throw new DavError(403, `the name ${path.slice(0, 200)} is reserved`)
   return path
 }
 
-/** Apps skip a folder while its tag stays the same. So it also changes with the rights of the viewer. */
+/**
+ * Computes the ETag of a folder. Apps skip a folder as long as its ETag is unchanged, so the ETag
+ * also depends on the viewer's permissions.
+ */
 function folderEtag({ id, version }: PathInfo, { fingerprint, principal }: Viewer): string {
   const { paths, readOnlyPaths = [] } = principal
   const facts = JSON.stringify([
@@ -174,7 +199,10 @@ function folderEtag({ id, version }: PathInfo, { fingerprint, principal }: Viewe
   return `"${createHash('sha256').update(facts).digest('hex').slice(0, 24)}"`
 }
 
-/** G: read. W: write. C, K: add files, folders. D, N, V: delete, rename, move. */
+/**
+ * Returns the permission letters of an entry: G (read), W (write), C (add files), K (add folders),
+ * D (delete), N (rename) and V (move).
+ */
 function permissionsOf({ path, kind }: PathInfo, principal: Principal): string {
   const writable = writeScopeOf(principal)
   if (!writable.has(path)) return 'G'

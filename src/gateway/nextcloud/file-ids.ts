@@ -1,4 +1,4 @@
-/** The ids by which apps know files, and the way back from an id to a path. */
+/** The file IDs that Nextcloud apps use, and the reverse lookup from an ID to a path. */
 
 import { posix } from 'node:path'
 import { LRUCache } from 'lru-cache'
@@ -8,26 +8,38 @@ import { LISTING_BYTES } from '../limits/budget.js'
 import type { NamespaceFiles, PathInfo } from '../services.js'
 import { statOf } from '../webdav/request.js'
 
-/** Enough for the paths of about 40,000 photos. */
+/**
+ * Maximum size, in bytes, of the path cache. This is enough for the paths of about 40,000 photos.
+ */
 const CACHE_BYTES_MAX = 8 * 1024 * 1024
 const ENTRY_BYTES = 100
-/** So many neighbours of a file are remembered after a search. */
+/**
+ * Maximum number of entries in the same folder whose paths are cached after a search for a file.
+ */
 const NEIGHBOURS_MAX = 10_000
 
-/** Apps take 0, the id of our root, for "none". */
+/**
+ * Returns the Nextcloud file ID of an entry. It is the entry's ID plus one, because our root has ID
+ * 0, which apps interpret as "no ID".
+ */
 export function fileIdOf({ id }: PathInfo): number {
   return id + 1
 }
 
 /**
- * Apps expect at least eight digits, and then the name of the server. That name changes with a set-back, after which the
- * ids of lost entries are used again. An app would otherwise take a new folder for one of its own that was renamed.
+ * Returns the `oc:id` of an entry. Apps expect at least eight digits, followed by the server's
+ * instance name. The instance name changes after a rollback, because the IDs of lost entries are
+ * then reused. Otherwise an app would mistake a new folder for one of its own folders that was
+ * renamed.
  */
 export function longIdOf(info: PathInfo, setBackId: string): string {
   return `${`${fileIdOf(info)}`.padStart(8, '0')}dps${setBackId.slice(0, 8)}`
 }
 
-/** The namespace has no index by id. So the paths of listed files are cached, and others are searched. */
+/**
+ * Resolves file IDs to paths. The namespace has no index by ID, so this class caches the paths of
+ * listed files and searches for any others.
+ */
 export class FilePaths {
   readonly #namespace: NamespaceFiles
   readonly #paths = new LRUCache<number, string>({
@@ -39,25 +51,34 @@ export class FilePaths {
     this.#namespace = namespace
   }
 
+  /** Caches the path of a file under its file ID. Entries other than files are ignored. */
   remember(info: PathInfo): void {
     if (info.kind === 'file') this.#paths.set(fileIdOf(info), info.path)
   }
 
-  /** Undefined also for a file outside of the caller's folders. */
+  /**
+   * Returns the path of the file with the given ID, or undefined if it doesn't exist or is outside
+   * the caller's folders.
+   */
   async find(fileId: number, call: ApiCall): Promise<string | undefined> {
     const known = await this.cached(fileId, call)
     if (known !== undefined) return known
-    // So a person has few searches at once. One of those may have found this file too.
+    // The reservation limits the number of concurrent searches per user. Another search may have
+    // found this file while we waited.
     await call.memory.reserveAnswer(LISTING_BYTES, call.options)
     try {
       return (await this.cached(fileId, call)) ?? (await this.#search(fileId, call))
     } finally {
-      // The picture waits for memory next, and must not hold any meanwhile.
+      // The preview waits for its own memory reservation next, and must not hold any memory while
+      // it waits.
       call.memory.setReserved(0)
     }
   }
 
-  /** Like `find`, without the search. */
+  /**
+   * Returns the cached path of a file if it is still valid and the caller may access it. Unlike
+   * `find`, this never searches.
+   */
   async cached(fileId: number, call: ApiCall): Promise<string | undefined> {
     const namespace = this.#namespace
     const cached = this.#paths.get(fileId)
@@ -73,7 +94,7 @@ export class FilePaths {
     const options = { ...call.options, scope: call.scope }
     const path = await namespace.pathOfFile(fileId - 1, options)
     if (path === undefined) return undefined
-    // The app shows a folder, so it will ask for the other files next.
+    // The app is displaying a folder, so it will request the other files in it next.
     const pages = namespace.list(posix.dirname(path), { ...options, limit: NEIGHBOURS_MAX })
     for await (const page of pages) for (const info of page) this.remember(info)
     return path

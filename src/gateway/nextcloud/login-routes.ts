@@ -1,4 +1,7 @@
-/** Login flow v2: the app opens a page of the web app, and polls until a person has granted access there. */
+/**
+ * Nextcloud's login flow v2: the app opens a page of the web app, and polls until the user has
+ * granted access on that page.
+ */
 import { randomBytes } from 'node:crypto'
 import { DpsError, ERROR_CODES } from '../../base/index.js'
 import { tokenFrom } from '../../metadata/index.js'
@@ -17,6 +20,10 @@ export interface LoginComponents {
   people: Pick<PeopleControl, 'token' | 'change'>
 }
 
+/**
+ * Returns the routes that start a login flow and poll for its result. Neither requires
+ * authentication.
+ */
 export function loginRoutes(components: LoginComponents): Route[] {
   const route = { method: 'POST', verb: 'probe', hasDeadline: true, readsBodyAtOnce: true } as const
   return [
@@ -38,7 +45,7 @@ export function loginRoutes(components: LoginComponents): Route[] {
       path: `${PATH}/poll`,
       name: 'Nextcloud/pollLogin',
       handler: (http, call) => poll(components, http, call),
-      // The Android app stops polling at the first answer with a body.
+      // The Android app stops polling at the first response that has a body.
       sendError: (http, { code }) =>
         sendBytes(http, ERROR_CODES[code].http, 'text/plain', new Uint8Array()),
     },

@@ -1,4 +1,7 @@
-/** What apps ask about the server and the account: `status.php`, and the API that Nextcloud calls OCS. */
+/**
+ * Endpoints that give Nextcloud apps information about the server and the account: `status.php` and
+ * the OCS API.
+ */
 import { DpsError, ERROR_CODES, UNKNOWN_FREE_BYTES } from '../../base/index.js'
 import { UPLOAD_HASH_TYPES } from '../../drive/index.js'
 import { ROOT_DIRECTORY, TOKENS_REMOVED_MAX } from '../../metadata/index.js'
@@ -13,7 +16,10 @@ import type { DavComponents } from '../webdav/request.js'
 import { askForLogin, messageOf } from '../webdav/send-error.js'
 import { spaceReader } from '../webdav/space.js'
 
-/** Apps refuse old servers, or warn of them: the Android app of August 2026 up to version 30. */
+/**
+ * The major Nextcloud version that we report. Apps reject or warn about old servers; as of August
+ * 2026, the Android app does so for versions up to 30.
+ */
 const MAJOR = 32
 
 const STATUS = {
@@ -40,7 +46,7 @@ const CAPABILITIES = {
     core: { pollinterval: 60, 'webdav-root': 'remote.php/webdav', status: STATUS },
     dav: { chunking: '1.0' },
     checksums: { supportedTypes: UPLOAD_HASH_TYPES, preferredUploadType: 'SHA256' },
-    // Apps assume these features unless they are denied.
+    // Apps assume that these features are available unless they are explicitly disabled.
     files: { bigfilechunking: true, undelete: false, versioning: false },
     files_sharing: { api_enabled: false, resharing: false },
   },
@@ -50,6 +56,10 @@ export interface OcsComponents extends Pick<DavComponents, 'namespace' | 'quotas
   people: Pick<PeopleControl, 'token' | 'tokens' | 'change'>
 }
 
+/**
+ * Returns the routes for server status, the connectivity check, capabilities, account information
+ * and logout.
+ */
 export function ocsRoutes(components: OcsComponents): Route[] {
   const probe = { method: 'GET', verb: 'probe' } as const
   return [
@@ -59,7 +69,8 @@ export function ocsRoutes(components: OcsComponents): Route[] {
       name: 'Nextcloud/status',
       handler: async ({ response }) => sendJson(response, 200, STATUS),
     },
-    // With any other answer, the Android app believes that it is behind a captive portal, and uploads nothing.
+    // On any other response, the Android app assumes that it is behind a captive portal and uploads
+    // nothing.
     {
       ...probe,
       path: '/index.php/204',
@@ -81,7 +92,7 @@ export function ocsRoutes(components: OcsComponents): Route[] {
         throw new DpsError('NOT_FOUND', 'only your own account can be shown')
       },
     ),
-    // A device that may only read can log out too.
+    // A read-only device must be able to log out too.
     ...ocs(
       { method: 'DELETE', verb: 'read', path: 'core/apppassword', name: 'Nextcloud/logout' },
       (call) => logOut(components, call),
@@ -89,7 +100,10 @@ export function ocsRoutes(components: OcsComponents): Route[] {
   ]
 }
 
-/** The two versions of OCS differ in the number that means success. */
+/**
+ * Creates the routes for both versions of an OCS endpoint. The versions differ in the status code
+ * that indicates success.
+ */
 function ocs(
   route: Omit<Route, 'handler'>,
   dataOf: (call: ApiCall, http: HttpCall) => Promise<unknown>,
@@ -106,9 +120,10 @@ function ocs(
   }))
 }
 
-/** The numbers of OCS for errors that don't use their HTTP status. */
+/** Maps HTTP statuses to OCS status codes, where the two differ. */
 const FAILURES: Readonly<Record<number, number>> = { 401: 997, 404: 998 }
 
+/** Sends an error as an OCS failure response. */
 export function sendOcsError(http: HttpCall, error: DpsError): void {
   const status = ERROR_CODES[error.code].http
   const meta = {
@@ -116,13 +131,13 @@ export function sendOcsError(http: HttpCall, error: DpsError): void {
     statuscode: FAILURES[status] ?? status,
     message: messageOf(error),
   }
-  // Version 1 tells a refusal only in the body.
+  // Version 1 reports 403 and 404 only in the body, with HTTP status 200.
   const isInBody = http.path.startsWith('/ocs/v1.php/') && (status === 403 || status === 404)
   askForLogin(http, error)
   sendOcs(http, isInBody ? 200 : status, { meta, data: [] })
 }
 
-/** In XML, unless the request asks for JSON. */
+/** Sends an OCS response as XML, or as JSON if the request asks for it. */
 function sendOcs(http: HttpCall, status: number, ocs: object): void {
   const [, accepted] = /application\/(json|xml)/.exec(http.request.headers.accept ?? '') ?? []
   const format = (http.query.get('format') ?? accepted) === 'json' ? 'json' : 'xml'
@@ -130,7 +145,10 @@ function sendOcs(http: HttpCall, status: number, ocs: object): void {
   sendBytes(http, status, `application/${format}; charset=utf-8`, Buffer.from(text))
 }
 
-/** As PHP writes it: true is 1, false is empty, and each item of a list is an `element`. */
+/**
+ * Converts a value to XML the way Nextcloud's PHP code does: true becomes 1, false becomes empty,
+ * and each list item becomes an `element`.
+ */
 function asXml(value: unknown): XmlValue {
   if (Array.isArray(value)) return { element: value.map(asXml) }
   if (typeof value === 'boolean') return value ? 1 : ''
@@ -138,7 +156,7 @@ function asXml(value: unknown): XmlValue {
   return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, asXml(each)]))
 }
 
-/** For this value, the apps show only the used space. */
+/** Quota value that means "unlimited". Apps then show only the used space. */
 const NO_QUOTA = -3
 
 async function accountOf(components: OcsComponents, call: ApiCall) {
@@ -157,7 +175,10 @@ async function accountOf(components: OcsComponents, call: ApiCall) {
   return { id, enabled: true, displayname: id, 'display-name': id, groups: [], quota }
 }
 
-/** Other tokens than those of devices stay, because other programs may use them too. */
+/**
+ * Revokes the caller's device token and the tokens derived from it. Tokens that don't belong to a
+ * device are rejected, because other programs may be using them too.
+ */
 async function logOut({ people }: OcsComponents, call: ApiCall): Promise<[]> {
   const { token = '', name } = call.principal
   if (people.token(token)?.device !== 'joined') {

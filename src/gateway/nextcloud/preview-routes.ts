@@ -1,4 +1,6 @@
-/** Previews of files. They are those of the web app, which has two sizes. */
+/**
+ * File previews for Nextcloud apps. They reuse the web app's thumbnails, which come in two sizes.
+ */
 import { DpsError } from '../../base/index.js'
 import type { ApiCall } from '../api/api-call.js'
 import type { HttpCall } from '../http/http.js'
@@ -7,10 +9,16 @@ import type { Route } from '../routes/routes.js'
 import { addressOf, pathIn } from '../webdav/request.js'
 import type { FilePaths } from './file-ids.js'
 
-/** Width, height and the path follow. */
+/**
+ * URL prefix for requesting a thumbnail by path. It is followed by the width, the height and the
+ * file path.
+ */
 const BY_PATH = '/index.php/apps/files/api/v1/thumbnail'
 const THUMBNAILS = '/v1/thumbnails'
-/** An app that asks for more pixels wants to fill the screen, not a tile. */
+/**
+ * Maximum width or height, in pixels, that is served with a small thumbnail. An app that asks for
+ * more wants a full-screen preview.
+ */
 const TILE_SIDE_MAX = 640
 
 export interface PreviewComponents {
@@ -19,12 +27,13 @@ export interface PreviewComponents {
   sendThumbnail: Route['handler']
 }
 
+/** Returns the routes that serve previews by file ID or by path. */
 export function previewRoutes({ filePaths, sendThumbnail }: PreviewComponents): Route[] {
   const send = (path: string, http: HttpCall, call: ApiCall) => {
     const address = addressOf({ path, kind: 'file' }, THUMBNAILS)
     call.usePaths([pathIn(address, THUMBNAILS)])
     const isLarge = ['x', 'y'].some((side) => Number(http.query.get(side)) > TILE_SIDE_MAX)
-    // Apps would take an empty answer for a picture.
+    // `required` prevents an empty response, which apps would mistake for an image.
     const query = new URLSearchParams(isLarge ? 'required&preview' : 'required')
     return sendThumbnail({ ...http, path: address, query }, call)
   }

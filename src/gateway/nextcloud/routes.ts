@@ -1,5 +1,5 @@
 /**
- * The protocol of Nextcloud's apps, as far as they need it to log in and to sync files.
+ * The subset of the Nextcloud protocol that its apps need in order to log in and sync files.
  * Source: https://docs.nextcloud.com/server/latest/developer_manual/client_apis/
  */
 import { DpsError } from '../../base/index.js'
@@ -26,13 +26,17 @@ export interface NextcloudComponents
   setBacks: Pick<SetBackControl, 'latest'>
 }
 
+/**
+ * Returns all routes of the Nextcloud protocol, with their shared defaults for authentication,
+ * consistency and error format.
+ */
 export function nextcloudRoutes(given: NextcloudComponents): Route[] {
   const { logins, people, devices } = given
   const components = { ...given, filePaths: new FilePaths(given.namespace) }
   const authenticate = async (http: HttpCall) => {
     const principal = await logins.principalOf(http)
     const { token } = principal
-    // Apps send no reports, so each request counts as one.
+    // Nextcloud apps don't send status reports, so every request counts as one.
     if (token !== undefined && people.token(token)?.device) devices.reported(token, [])
     return principal
   }
@@ -44,24 +48,27 @@ export function nextcloudRoutes(given: NextcloudComponents): Route[] {
     ...MISSING,
   ]
   return routes.map((route) => ({
-    // An app that logs in again may still send its ended token.
+    // An app that is logging in again may still send its revoked token.
     ...(route.verb !== 'probe' && { authenticate }),
-    // The handlers check their paths.
+    // The handlers authorise their paths themselves.
     paths: () => [],
-    // An app would take an old listing for the truth, and delete its newer files.
+    // An app would treat a stale listing as authoritative and delete its newer local files.
     staleReads: 'never',
     sendError: sendDavError,
     ...route,
   }))
 }
 
-/** Apps also ask for features that the capabilities don't name. The API's usual answer, 401, would log them out. */
+/**
+ * Routes that return 404 for unsupported features. Apps request features even if the capabilities
+ * don't list them, and the API's default response, 401, would log them out.
+ */
 const MISSING = [
   '/index.php/*',
   '/remote.php/*',
   '/ocs/v1.php/*',
   '/ocs/v2.php/*',
-  // gvfs mounts the highest folder that it can list.
+  // gvfs mounts the topmost folder that it can list.
   '/remote.php/dav/files/',
 ].map(
   (path): Route => ({

@@ -1,4 +1,7 @@
-/** SEARCH, for the media page and the search of the apps, and REPORT, for their favourites. */
+/**
+ * Handles SEARCH, which Nextcloud apps use for their media view and search, and REPORT, which they
+ * use to list favourites.
+ */
 import { isInScope } from '../../metadata/index.js'
 import { loginNameOf } from '../access/app-logins.js'
 import { LISTING_BYTES } from '../limits/budget.js'
@@ -12,13 +15,19 @@ import { type DialectComponents, dialectOf, FAVORITE, favoritesOf } from './dial
 import type { FilePaths } from './file-ids.js'
 import { type Candidate, queryIn, type SearchQuery } from './search-query.js'
 
-/** One scan finds so many results, and keeps at most twice as many in memory. */
+/**
+ * Maximum number of results that one scan returns. A scan keeps at most twice as many in memory.
+ */
 const RESULTS_PER_SCAN = 4000
 
 export interface SearchComponents extends DialectComponents {
   filePaths: Pick<FilePaths, 'remember' | 'cached'>
 }
 
+/**
+ * Handles SEARCH by sending the properties of the entries that match the query. A query for a
+ * single file ID is served from the path cache if possible.
+ */
 export async function search(given: DavRequest, components: SearchComponents): Promise<void> {
   const { call } = given
   const document = await readDocument(given, 'searchrequest')
@@ -36,7 +45,11 @@ export async function search(given: DavRequest, components: SearchComponents): P
   await sendProperties(request, query.wanted, info ? [[info]] : resultsOf(request, query))
 }
 
-/** The namespace has no index for this. So each scan reads all names of the caller, and keeps the next results in the order. */
+/**
+ * Yields the results of a query in sorted batches. The namespace has no suitable index, so each
+ * batch scans all entries that the caller can see and keeps the ones that come next in the sort
+ * order.
+ */
 async function* resultsOf(
   { namespace, call, path }: Pick<DavRequest, 'namespace' | 'call' | 'path'>,
   { accepts, compare, limit, fileId }: SearchQuery,
@@ -70,6 +83,10 @@ async function* resultsOf(
   }
 }
 
+/**
+ * Handles a `filter-files` REPORT by listing the caller's starred entries under the requested path.
+ * No other filter is supported.
+ */
 export async function reportFavorites(request: DavRequest): Promise<void> {
   const { namespace, call, path } = request
   const document = await readDocument(request, 'filter-files', OC)

@@ -1,4 +1,7 @@
-/** Reads the query of a SEARCH: `basicsearch` of RFC 5323, with the properties that Nextcloud can search. */
+/**
+ * Parses the query of a SEARCH request: `basicsearch` from RFC 5323, with the properties that are
+ * searchable in Nextcloud.
+ */
 import { unescape as decode } from 'node:querystring'
 import { likeMatcher } from '../../base/index.js'
 import type { PathInfo } from '../services.js'
@@ -8,12 +11,12 @@ import { childOf, childrenOf, DAV, NC, OC, textIn, type XmlNode } from '../webda
 import { FAVORITE, mediaTypeOf, modifiedSOf } from './dialect.js'
 import { fileIdOf } from './file-ids.js'
 
-/** As in Nextcloud. */
+/** Default number of results, the same as in Nextcloud. */
 const RESULTS = 100
 const OPERATORS_MAX = 100
-/** The most that the iOS app asks for. */
+/** Maximum number of results. This is the largest limit that the iOS app requests. */
 const RESULTS_MAX = 100_000
-/** Of all patterns together. Bounds the work for each name. */
+/** Maximum total length of all patterns in a query. It bounds the matching work per name. */
 const CHARACTERS_MAX = 1024
 
 export type Candidate = Pick<
@@ -24,18 +27,18 @@ type Value = string | number
 type Test = (entry: Candidate) => boolean
 
 export interface SearchQuery {
-  /** The path in the address of the folder, like `/remote.php/dav/files/ann/photos`. */
+  /** URL path of the folder to search, such as `/remote.php/dav/files/ann/photos`. */
   address: string
   wanted: WantedProperties
   accepts: Test
-  /** No two entries are equal. */
+  /** Orders the results. The order is total: two different entries never compare as equal. */
   compare(a: Candidate, b: Candidate): number
   limit: number
   /** Set if the query only asks for the entry with this `oc:fileid`. */
   fileId?: number
 }
 
-/** What a query needs to know of its caller. */
+/** The information about the caller that is needed to evaluate a query. */
 export interface Searcher {
   name: string
   favorites: ReadonlySet<number>
@@ -47,12 +50,18 @@ interface Field {
 }
 
 const text = (read: Field['read']): Field => ({ read, parse: (literal) => literal })
-/** nc-py-api also gives `oc:id` as the id, which begins with it. */
+/**
+ * Defines an integer field. Trailing text is ignored, because nc-py-api also passes `oc:id`, which
+ * starts with the file ID.
+ */
 const count = (read: Field['read']): Field => ({
   read,
   parse: (literal) => Number.parseInt(literal, 10),
 })
-/** The Android app gives seconds, the iOS app a date. */
+/**
+ * Defines a time field. It accepts seconds, which the Android app sends, or a date, which the iOS
+ * app sends.
+ */
 const time = (read: Field['read']): Field => ({
   read,
   parse: (literal) => (/^-?\d+$/.test(literal) ? Number(literal) : Date.parse(literal) / 1000),
@@ -64,7 +73,8 @@ const FIELDS: Readonly<Record<string, Field>> = {
   [`${DAV} displayname`]: text(({ name }) => name),
   [`${DAV} getcontenttype`]: text(mediaTypeOf),
   [`${DAV} getlastmodified`]: time(modifiedSOf),
-  // The drive keeps only two times. Apps give a photo the time at which it was taken.
+  // The drive stores only two timestamps. Apps set the modification time of a photo to the time it
+  // was taken.
   [`${DAV} creationdate`]: time(modifiedSOf),
   [`${NC} metadata-photos-original_date_time`]: time(modifiedSOf),
   [`${NC} upload_time`]: time(changedSOf),
@@ -86,12 +96,16 @@ const COMPARISONS = new Map<string, (a: Value, b: Value) => boolean>([
   ['gte', (a, b) => a >= b],
 ])
 
-/** @param document a `searchrequest` @throws DavError if it is malformed, or asks for more than we can search */
+/**
+ * Parses a search request into a query.
+ * @param document the `searchrequest` element
+ * @throws DavError if the request is malformed or uses unsupported features
+ */
 export function queryIn(document: XmlNode | undefined, searcher: Searcher): SearchQuery {
   const search = childOf(document, 'basicsearch')
   const scopes = childrenOf(childOf(search, 'from'))
   if (scopes.length !== 1) throw new DavError(400, 'a search needs exactly one scope')
-  // Most clients don't encode it, and leave out the beginning.
+  // Most clients don't percent-encode the scope, and omit the `/remote.php/dav/` prefix.
   const names = decode(textIn(childOf(scopes[0], 'href'))).replace(
     /^.*?\/remote\.php\/dav\/|^\//,
     '',

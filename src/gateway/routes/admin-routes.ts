@@ -1,6 +1,6 @@
 /**
- * The state of the cluster for scripts, as plain JSON: `GET /admin/nodes`, `/admin/rebalances` and
- * `/admin/summary`. Sizes are bytes, times are ISO 8601 in UTC, and null means unknown.
+ * Exposes the cluster state to scripts as plain JSON: `GET /admin/nodes`, `/admin/rebalances` and
+ * `/admin/summary`. Sizes are in bytes, times are ISO 8601 in UTC, and null means unknown.
  */
 
 import { clusterFor } from '../access/device-privacy.js'
@@ -9,6 +9,7 @@ import { sendJson } from '../http/http.js'
 import type { ClusterMonitor } from '../services.js'
 import type { Route } from './routes.js'
 
+/** Returns the read-only `/admin/*` routes, which report the state that `monitor` observes. */
 export function adminRoutes(monitor: ClusterMonitor): Route[] {
   const route = (name: string, read: (call: ApiCall) => Promise<unknown>): Route => ({
     method: 'GET',
@@ -71,7 +72,10 @@ async function summary(monitor: ClusterMonitor, { options, principal }: ApiCall)
   }
 }
 
-/** The host in the first multiaddr that other machines can use, or else in any. */
+/**
+ * Returns the host of the first multiaddr that is not a loopback address, or else the host of the
+ * first multiaddr.
+ */
 function hostOf(addrs: readonly string[]): string | null {
   const hosts = addrs.flatMap((addr) => /^\/(?:ip4|ip6|dns\w*)\/([^/]+)/.exec(addr)?.[1] ?? [])
   return hosts.find((host) => host !== '127.0.0.1' && host !== '::1') ?? hosts[0] ?? null

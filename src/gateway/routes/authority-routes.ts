@@ -1,12 +1,16 @@
 /**
- * `GET /ca.crt` sends the certificate of the cluster's authority, which people install on their devices. Anybody may
- * have it.
+ * `GET /ca.crt` serves the cluster's CA certificate, which users install on their devices. The
+ * certificate is public, so no authentication is required.
  */
 import { DpsError } from '../../base/index.js'
 import { send } from '../http/http.js'
 import type { Certificates } from '../tls/certificates.js'
 import type { Route } from './routes.js'
 
+/**
+ * Returns the route for `GET /ca.crt`. It responds with NOT_FOUND if the node has no certificate
+ * authority.
+ */
 export function authorityRoutes(authority: () => Certificates['authority']): Route[] {
   return [
     {

@@ -1,4 +1,4 @@
-/** Functions for all routes that transfer the bytes of files. */
+/** Helpers shared by all routes that upload or download file data. */
 import { Deadline, DpsError, handOver, noAnswer } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
 import {
@@ -40,13 +40,14 @@ type ContentToSend = Pick<OpenContent, 'cid' | 'sizeBytes' | 'stream' | 'close' 
 export interface SentContent {
   content: ContentToSend
   filename: string
-  /** Whether browsers save the file instead of showing it. */
+  /** Whether browsers should download the file instead of displaying it. */
   isDownload?: boolean
   cacheControl: string
-  /** Version of the entry, for a content that was opened by its path. */
+  /** Version of the namespace entry, if the file was opened by path. */
   version?: number
 }
 
+/** Streams file data to and from HTTP clients, and counts the transferred bytes for the metrics. */
 export class ByteTransfer {
   readonly #recorder: Pick<CallRecorder, 'countBytes'>
 
@@ -55,8 +56,8 @@ export class ByteTransfer {
   }
 
   /**
-   * Answers a `GET` or `HEAD` request, with ranges, entity tags, and errors in the middle of the
-   * content. Closes the content.
+   * Sends a file in response to a `GET` or `HEAD` request, and then closes it. Supports ranges,
+   * ETags, and reporting errors that occur in the middle of the body.
    */
   async send(http: HttpCall, sent: SentContent, call: ApiCall): Promise<void> {
     try {
@@ -126,7 +127,10 @@ export class ByteTransfer {
     response.end()
   }
 
-  /** Sends a part of a content. @throws DATA_LOSS if the content has fewer bytes */
+  /**
+   * Writes a byte range of a file to the response.
+   * @throws DATA_LOSS if the number of bytes read differs from the length of the range
+   */
   async sendRange(
     content: ContentToSend,
     { offset, length }: ByteRange,
@@ -155,7 +159,7 @@ export class ByteTransfer {
     }
   }
 
-  /** Passes the body to `work`, which may leave the rest of it unread. */
+  /** Passes the request body to `work`, which doesn't have to read all of it. */
   async withBody<T>(
     { request }: HttpCall,
     work: (source: AsyncIterable<Uint8Array>) => Promise<T>,
@@ -169,7 +173,10 @@ export class ByteTransfer {
     }
   }
 
-  /** Passes the body to `work`, and answers with one JSON line for each of its events. */
+  /**
+   * Passes the request body to `work`, and responds with one line of JSON for each event that it
+   * yields.
+   */
   async receive<T extends { type: string }>(
     http: HttpCall,
     { options, memory }: ApiCall,
@@ -188,7 +195,11 @@ export class ByteTransfer {
   }
 }
 
-/** The options for opening the file of a request. If the answer may have no body, a cold file is not fetched for it. */
+/**
+ * Returns the options for opening the requested file. If the response might have no body (HEAD or a
+ * conditional request), the file is opened lazily so that it is not fetched from cold storage
+ * unnecessarily.
+ */
 export function openOptionsOf({ request }: HttpCall, { options }: ApiCall): ContentOpenOptions {
   const { method, headers } = request
   const isLazy = method === 'HEAD' || headers['if-none-match'] || headers['if-modified-since']
@@ -199,19 +210,27 @@ function lineOf(value: unknown): Buffer {
   return Buffer.from(`${JSON.stringify(value)}\n`)
 }
 
-/** Prepares an answer of JSON lines. After the first one, an error is a line too. */
+/**
+ * Prepares a response that consists of JSON lines. Once the first line has been sent, an error is
+ * sent as another line.
+ */
 export function answerInLines(http: HttpCall, type: string): void {
   const { request, response } = http
   response.setHeader('content-type', type)
   response.setHeader('cache-control', 'no-store')
   http.endWithError = (error) => {
-    // Not with a `ResponseWriter`, because the node doesn't wait until the client has read it.
+    // This bypasses `ResponseWriter`, because the node doesn't wait for the client to read the
+    // error.
     ;(response as NodeJS.WritableStream).write(lineOf({ error: errorToJson(error) }))
     endEarly(request, response)
   }
 }
 
-/** Reads the parameters `draft` and `kept`. With a draft, the answer gets an empty line now and then, to show that the node is there. */
+/**
+ * Reads the `draft` and `kept` query parameters of a resumable upload. If there is a draft, this
+ * also starts a heartbeat of empty lines in the response, which shows the client that the node is
+ * alive.
+ */
 export function beginDraft({ query, response }: HttpCall) {
   const name = query.get('draft')
   if (name === null) return undefined
@@ -224,14 +243,18 @@ export function beginDraft({ query, response }: HttpCall) {
   return { name, token: query.get('kept') ?? '' }
 }
 
-/** Reads a position from the parameters `clusterId`, `index` and `epoch`. */
+/** Reads a log position from the `clusterId`, `index` and `epoch` query parameters. */
 export function positionOf({ query }: HttpCall) {
   const clusterId = query.get('clusterId')
   const index = parseCount(query.get('index'), 'index') ?? 0
   return clusterId === null ? undefined : { clusterId, index, epoch: query.get('epoch') ?? '' }
 }
 
-/** The parts of a body. Their bytes are handed over. With a draft, they throw DEADLINE_EXCEEDED if the client is silent for too long. */
+/**
+ * Decodes a request body into upload parts, and transfers ownership of their buffers to the caller.
+ * If the upload has a draft, iteration throws DEADLINE_EXCEEDED when the client is idle for too
+ * long.
+ */
 export function partsOf(
   { query }: HttpCall,
   body: AsyncIterable<Uint8Array>,
@@ -252,7 +275,7 @@ export function partsOf(
   return decodeParts({ [Symbol.asyncIterator]: () => ({ next }) })
 }
 
-/** Refuses unknown parameters, because a misspelt one would be ignored silently. */
+/** Rejects unknown query parameters, because a misspelt one would otherwise be silently ignored. */
 export function allowOnly(query: URLSearchParams, known: readonly string[]): void {
   for (const key of query.keys()) {
     if (!known.includes(key)) {
@@ -263,6 +286,10 @@ export function allowOnly(query: URLSearchParams, known: readonly string[]): voi
   }
 }
 
+/**
+ * Parses a non-negative integer. Returns undefined if the text is missing or empty.
+ * @throws INVALID_ARGUMENT if the text is not a non-negative safe integer
+ */
 export function parseCount(text: string | null | undefined, name: string): number | undefined {
   if (text === null || text === undefined || text === '') return undefined
   const value = /^\d+$/.test(text) ? Number(text) : Number.NaN
@@ -270,13 +297,17 @@ export function parseCount(text: string | null | undefined, name: string): numbe
   throw new DpsError('INVALID_ARGUMENT', `api: ${name}=${text} is not a whole number`)
 }
 
+/**
+ * Parses a boolean query parameter. A missing parameter is false, and an empty one is true.
+ * @throws INVALID_ARGUMENT for any value other than `0`, `1`, `false` and `true`
+ */
 export function flag(text: string | null, name: string): boolean {
   if (text === null || text === '0' || text === 'false') return false
   if (text === '1' || text === 'true' || text === '') return true
   throw new DpsError('INVALID_ARGUMENT', `api: ${name}=${text} is neither true nor false`)
 }
 
-/** Returns the decoded names of a path after the prefix. */
+/** Splits the part of a URL path after `prefix` into percent-decoded segments. */
 export function segments(path: string, prefix: string): string[] {
   const names = path.slice(prefix.length + 1).split('/')
   if (names.length > 1 && names.at(-1) === '') names.pop()
@@ -295,12 +326,16 @@ export function segments(path: string, prefix: string): string[] {
 }
 
 const SELF_ONLY = "default-src 'none'; style-src 'unsafe-inline'; img-src 'self'; media-src 'self'"
-/** Exactly one type, without parameters. A browser requests such a file again to play or show it, with its cookies. */
+/**
+ * Matches exactly one audio, video or image type without parameters. To play or display such a
+ * file, a browser requests it again with its cookies.
+ */
 const MEDIA_TYPE = /^(audio|video|image)\/[\w.-]+$/
 
 /**
- * The content security policy for a stored file. No file can run scripts, which could use the session of the web app. The
- * type may come from the writer of the file, so every type that isn't recognised exactly gets the strictest policy.
+ * Returns the Content Security Policy for a stored file. No file may run scripts, because they
+ * could use the web app's session. The media type may have been chosen by whoever wrote the file,
+ * so any type that isn't recognised exactly gets the strictest policy.
  */
 export function policyOf(type: string): string {
   // The PDF viewers of some browsers don't start in a sandbox.
@@ -309,8 +344,8 @@ export function policyOf(type: string): string {
 }
 
 /**
- * Sets the headers for a stored file, so that browsers show it but never let it act as a page of
- * the web app. Returns its media type.
+ * Sets the response headers for a stored file, so that browsers display it but never let it act as
+ * a page of the web app. Returns the file's media type.
  */
 export function describeFile(
   response: HttpResponse,

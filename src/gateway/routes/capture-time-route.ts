@@ -1,8 +1,10 @@
 /**
- * `GET /v1/capture-times` tells when pictures and videos were taken: `{"times":{"<cid>":"2024-07-14T23:30:00"}}`.
+ * `GET /v1/capture-times` reports when photos and videos were taken:
+ * `{"times":{"<cid>":"2024-07-14T23:30:00"}}`.
  *
- * `?path=&path=` asks for single files. `?folder=` asks for those in a folder, in pages: if the response has `next`, pass
- * that as `?after=`. The time is empty if a file has none. See {@link timesOf} for the files that are left out.
+ * `?path=&path=` selects individual files. `?folder=` selects the files in a folder and is
+ * paginated: if the response has `next`, pass its value as `?after=`. The time is empty if a file
+ * has no capture time. See {@link timesOf} for which files are omitted.
  */
 import { DpsError } from '../../base/index.js'
 import type { PathInfo } from '../../drive/index.js'
@@ -16,12 +18,17 @@ import { allowOnly } from './byte-transfer.js'
 import type { Route } from './routes.js'
 
 const PATHS_MAX = 200
-/** The number of a folder's entries that one response covers. Its size is then below 1 MB. */
+/**
+ * Maximum number of folder entries that one response covers. This keeps the response below 1 MB.
+ */
 const PAGE_ENTRIES = 10_000
 const FILES_AT_ONCE = 8
-/** For the chunks at the ends of one file. */
+/** Memory, in bytes, reserved for the chunks at the start and end of one file. */
 const FILE_MEMORY_BYTES = 2 ** 20
-/** The time for reading files that the cache doesn't have. A whole folder must not wait long for a few of them. */
+/**
+ * Time budget for reading files that are not cached. It is shorter for a folder, so that a few slow
+ * files don't delay the whole folder.
+ */
 const READING_MS = { paths: 10_000, folder: 1_000 }
 
 export interface CaptureTimeComponents {
@@ -46,6 +53,7 @@ function pathsOf({ query }: HttpCall): string[] {
   )
 }
 
+/** Returns the route for `GET /v1/capture-times`. Without `captureTimes`, it reports no times. */
 export function captureTimeRoute({ namespace, captureTimes }: CaptureTimeComponents): Route {
   return {
     method: 'GET',
@@ -65,7 +73,8 @@ export function captureTimeRoute({ namespace, captureTimes }: CaptureTimeCompone
         party: call.memory.party.name,
       }
       const times = captureTimes ? await timesOf({ namespace, captureTimes }, files, reading) : []
-      // The order must not tell which of them somebody else has had read before.
+      // Sort the result, so that the order doesn't reveal which files were already cached by
+      // another user's request.
       const sorted = [...times].sort(([a], [b]) => (a < b ? -1 : 1))
       sendJson(http.response, 200, { times: Object.fromEntries(sorted), next })
     },

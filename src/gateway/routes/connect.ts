@@ -1,4 +1,7 @@
-/** Serves the API's methods as ConnectRPC: gRPC, gRPC-Web, and Connect with JSON or protobuf. */
+/**
+ * Serves the API methods over ConnectRPC, which covers gRPC, gRPC-Web, and the Connect protocol
+ * with JSON or protobuf.
+ */
 
 import {
   createConnectRouter,
@@ -22,37 +25,50 @@ import type { Route } from './routes.js'
 type NodeHandler = ReturnType<typeof connectNodeAdapter>
 
 export interface ConnectInit {
-  /** Longest time for a small request message, and longest silence within a large one. */
+  /**
+   * Time limit for receiving a small request message, and idle timeout while receiving a large one.
+   */
   requestTimeoutMs: number
-  /** Lowers the size of each method. */
+  /** Global cap, in bytes, on the request size limit of each method. */
   requestBytesMax: number
 }
 
-/** A call while Connect handles it. */
+/** The state of a call while Connect is handling it. */
 interface ConnectCall {
   call: ApiCall
-  /** Whether the request could be decoded. */
+  /** Whether the request was decoded successfully. */
   isDecoded?: boolean
   /** The error that the method threw. Connect sends it to the client, but doesn't return it. */
   failure?: { thrown: unknown }
 }
 
-/** Older tools use the second name. The messages are the same. */
+/**
+ * Path prefix of the gRPC reflection service. Older tools use the `v1alpha` prefix, with identical
+ * messages.
+ */
 const REFLECTION = '/grpc.reflection.v1.'
 const OLD_REFLECTION = '/grpc.reflection.v1alpha.'
 
-/** The head of a message in a stream: flags and length. */
+/** Size of the prefix before each message in a stream, which holds the flags and the length. */
 const ENVELOPE_BYTES = 5
-/** A request is in memory as pieces, as a whole, as text and decoded. */
+/**
+ * Number of copies of a request held in memory: the received buffers, the joined body, its text and
+ * the decoded message.
+ */
 const COPIES = 4
 
 const CONNECT_CALL = createContextKey<ConnectCall | undefined>(undefined)
 
+/**
+ * Returns the HTTP routes for the given API methods. Every method accepts POST, and safe unary
+ * methods also accept GET.
+ */
 export function connectRoutes(methods: readonly ApiMethod[], init: ConnectInit): Route[] {
   return methods.flatMap((method) => {
     const { name, desc, verb, isUnary, isSafe, audit, firstPaths, size } = method
     const isSmall = size.requestBytesMax <= CALL_BYTES
-    // Created for the first call, because creating all of them would delay each start of a node.
+    // The handler is created on the first call, because creating all handlers up front would slow
+    // down node startup.
     let handler: UniversalHandler | undefined
     const route = {
       name,
@@ -66,7 +82,7 @@ export function connectRoutes(methods: readonly ApiMethod[], init: ConnectInit):
         isSmall || method.isUpload
           ? size.workBytes
           : size.workBytes + COPIES * Math.min(bodyBytes, size.requestBytesMax),
-      // Programs that synchronise files must not take an old listing for the current one.
+      // Sync clients must not mistake a stale listing for the current one.
       staleReads: 'on-request' as const,
       handler: (http: HttpCall, call: ApiCall) => {
         handler ??= connectHandler(method, init)
@@ -85,7 +101,10 @@ function hasOneRequest({ desc }: ApiMethod): boolean {
   return desc.methodKind === 'unary' || desc.methodKind === 'server_streaming'
 }
 
-/** JSON has bytes as base64. */
+/**
+ * Returns the maximum request size of a method, in bytes. The limit is 50 % higher for JSON, which
+ * encodes bytes as base64.
+ */
 function bytesMaxOf({ size }: ApiMethod, init: ConnectInit, isJson: boolean): number {
   return Math.min(init.requestBytesMax, (isJson ? 1.5 : 1) * size.requestBytesMax)
 }
@@ -95,7 +114,7 @@ function connectHandler(method: ApiMethod, init: ConnectInit): UniversalHandler 
   const jsonOptions = {
     // Includes default values, so that JSON clients see every field.
     alwaysEmitImplicit: true,
-    // A misspelt `dryRun` or `readOnly` must not be dropped.
+    // A misspelt `dryRun` or `readOnly` must not be silently ignored.
     ignoreUnknownFields: false,
     textDecoder: {
       decode(bytes: Uint8Array) {
@@ -107,7 +126,7 @@ function connectHandler(method: ApiMethod, init: ConnectInit): UniversalHandler 
     },
   }
   const router = createConnectRouter({
-    // Content does not compress well, and the loopback interface is faster than any compressor.
+    // File data doesn't compress well, and the loopback interface is faster than any compressor.
     acceptCompression: [],
     readMaxBytes: bytesMaxOf(method, init, method.verb !== 'probe'),
     binaryOptions: BINARY_OPTIONS,
@@ -117,7 +136,7 @@ function connectHandler(method: ApiMethod, init: ConnectInit): UniversalHandler 
   return router.handlers[0]!
 }
 
-/** Reads the only message of a request, and refuses it before it is decoded if it is too large. */
+/** Reads the single message of a request. An oversized message is rejected before it is decoded. */
 async function readMessage(
   { request }: HttpCall,
   method: ApiMethod,
@@ -128,7 +147,7 @@ async function readMessage(
   const headBytes = /^application\/(grpc|connect\+)/i.test(type) ? ENVELOPE_BYTES : 0
   const bytesMax = bytesMaxOf(method, init, isJson)
   const body = await wholeBody(request, headBytes + bytesMax, () => tooLarge(bytesMax))
-  // Connect would decode a second message before it refuses it.
+  // Connect would decode a second message before rejecting it.
   if (headBytes > 0 && body.length > headBytes && body.readUInt32BE(1) < body.length - headBytes) {
     throw new DpsError('UNIMPLEMENTED', `api: ${method.name} takes only one message`)
   }
@@ -171,7 +190,7 @@ function implementationOf(method: ApiMethod) {
   }
 }
 
-/** Passes on messages until their source ends or the signal aborts. Then it closes the source. */
+/** Yields messages until the source ends or the signal aborts, and then closes the source. */
 async function* untilAborted<T>(
   messages: AsyncIterable<T>,
   signal: AbortSignal,
@@ -200,8 +219,8 @@ async function serve(
   call: ApiCall,
 ): Promise<void> {
   const { request, response } = http
-  // Deadlines limit the handler. This timer limits the silence until the request is complete. An upload itself notices when
-  // its client sends nothing more.
+  // Deadlines limit the handler, whereas this timer limits idle time until the request is complete.
+  // Uploads detect an idle client themselves.
   const timer = method.isUpload
     ? undefined
     : setTimeout(() => abortResponse(response), init.requestTimeoutMs)
@@ -214,7 +233,8 @@ async function serve(
     undefined,
     createContextValues().set(CONNECT_CALL, current),
   )
-  // A small request has no reason to take long, and strangers may send some.
+  // The timer is not extended for small requests: they have no reason to be slow, and
+  // unauthenticated clients can send some of them.
   if (hasOneRequest(method) && method.size.requestBytesMax > CALL_BYTES) {
     request.on('data', () => {
       if (performance.now() - call.startedMs > SLOW_MESSAGE_FACTOR * init.requestTimeoutMs) return
@@ -224,7 +244,7 @@ async function serve(
   }
   const body = hasOneRequest(method) ? await readMessage(http, method, init) : asked.body
   const answer = await handler({ ...asked, body, signal: call.options.signal })
-  // Connect calls it an internal error.
+  // Connect reports a decoding failure as an internal error.
   if (answer.status === 500 && !current.isDecoded) {
     throw new DpsError('INVALID_ARGUMENT', `api: not a message of ${call.name}`)
   }
@@ -245,13 +265,13 @@ async function sendAnswer(
   const writer = new ResponseWriter(response, memory)
   // Handlers may set headers until their first message, so nothing is sent before that.
   let piece = await body?.next()
-  // The call was cancelled meanwhile, and its error has been sent.
+  // The call was cancelled in the meantime, and its error has already been sent.
   if (response.headersSent) return
   answer.header?.forEach((value, name) => {
     response.setHeader(name, value)
   })
   if (!request.readableEnded && !('stream' in request)) response.setHeader('connection', 'close')
-  // From here on, Connect ends the stream with the error.
+  // From here on, Connect itself ends the stream with any error.
   http.endWithError = () => {}
   // Headers are sent explicitly: if the first write did it, HTTP/2 would send no trailers after
   // an empty body.

@@ -1,12 +1,11 @@
 /**
- * Downloads and uploads contents over plain HTTP.
+ * Downloads and uploads files by CID over plain HTTP.
  *
- * `GET|HEAD /v1/content/<cid>[/path]?timeoutMs=&filename=&download=` supports ranges and entity tags.
+ * `GET|HEAD /v1/content/<cid>[/path]?timeoutMs=&filename=&download=` supports ranges and ETags.
  *
- * `POST
- * /v1/content?name=&chunkSizeBytes=&chunker=&onlyHash=&noPin=&replicate=&ttlMs=&progressHz=`
- * publishes the body. The answer has one JSON line for each event. A failure after the first
- * event is the last line.
+ * `POST /v1/content?name=&chunkSizeBytes=&chunker=&onlyHash=&noPin=&replicate=&ttlMs=&progressHz=`
+ * publishes the request body. The response has one line of JSON per event. If a failure occurs
+ * after the first event, it is reported as the last line.
  */
 import { DpsError } from '../../base/index.js'
 import { formatCid, parseCid } from '../../content/index.js'
@@ -20,7 +19,7 @@ import { allowOnly, type ByteTransfer, flag, parseCount, segments } from './byte
 import type { Route } from './routes.js'
 
 const PREFIX = '/v1/content'
-// The content of a CID never changes. `private`, because reading it requires a token.
+// The data behind a CID never changes. Caching is `private` because reading it requires a token.
 const CACHE_CONTROL = 'private, max-age=31536000, immutable'
 
 export interface ContentRoutesComponents {
@@ -28,6 +27,7 @@ export interface ContentRoutesComponents {
   transfer: ByteTransfer
 }
 
+/** Returns the upload and download routes under `/v1/content`. */
 export function contentRoutes(components: ContentRoutesComponents): Route[] {
   return [
     {

@@ -1,4 +1,4 @@
-/** Sends a folder of the namespace as a zip file that is written while it is sent. */
+/** Streams a folder of the namespace as a zip archive, which is generated on the fly. */
 
 import { DpsError, toDpsError } from '../../base/index.js'
 import { MAX_CHUNK_BYTES } from '../../content/index.js'
@@ -10,18 +10,19 @@ import { LISTING_BYTES } from '../limits/budget.js'
 import type { NamespaceFiles, OpenPath, PathInfo } from '../services.js'
 import { describeFile } from './byte-transfer.js'
 
-/** POSIX file types, which the mode of an entry doesn't contain. */
+/** POSIX file type bits. They are not included in the mode of an entry. */
 const TYPE_BITS = { file: 0o100000, directory: 0o040000, symlink: 0o120000 }
 
 export interface FolderZip {
   path: string
-  /** The entries of the folder to include. Empty: all entries. */
+  /** Names of the folder's entries to include. If empty, all entries are included. */
   names: readonly string[]
 }
 
 /**
- * A file that is removed meanwhile is left out. After any other error the connection is closed, so that the
- * client notices that the zip file is incomplete.
+ * Streams a folder, or selected entries of it, as a zip archive. Files that are deleted while it
+ * streams are skipped. On any other error the connection is closed, so that the client notices that
+ * the archive is incomplete.
  */
 export async function sendFolderZip(
   namespace: Pick<NamespaceFiles, 'stat' | 'list' | 'open'>,
@@ -65,7 +66,8 @@ export async function sendFolderZip(
 
   const add = async (info: PathInfo, above: string): Promise<void> => {
     const { kind, attributes, target = '' } = info
-    // Some programs treat a backslash as a slash. They could then write files outside the folder.
+    // Some unzip tools treat a backslash as a path separator, and could then write files outside
+    // the target folder.
     const name = above + info.name.replaceAll('\\', '_')
     const mtimeMs = Number(attributes.mtimeNs / 1_000_000n)
     const entry = { name, mode: TYPE_BITS[kind] | attributes.mode, mtimeMs }

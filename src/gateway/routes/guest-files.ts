@@ -1,10 +1,10 @@
-/** Adds the files of guests, within the limits of their links. */
+/** Stores files uploaded by guests, within the limits of their share links. */
 import { toDpsError } from '../../base/index.js'
 import { checkLinkRoom, linkQuota } from '../../metadata/index.js'
 import type { ApiCall } from '../api/api-call.js'
 import type { NamespaceFiles, PeopleControl } from '../services.js'
 
-/** After these errors of a put, the file is certainly not there. */
+/** Error codes which guarantee that a failed put has not created the file. */
 const REFUSALS: ReadonlySet<string> = new Set([
   'ALREADY_EXISTS',
   'NOT_FOUND',
@@ -17,16 +17,25 @@ export interface GuestFilesComponents {
   namespace: Pick<NamespaceFiles, 'putFile'>
 }
 
+/**
+ * Stores guest uploads and counts them against their link's quota, including uploads that are still
+ * in progress on this node.
+ */
 export class GuestFiles {
   readonly #components: GuestFilesComponents
-  /** The uploads whose bytes arrive on this node, and which the state doesn't count yet. */
+  /** Uploads in progress on this node, which are not yet counted in the replicated state. */
   readonly #arriving = new Set<{ id: string; sizeBytes: number }>()
 
   constructor(components: GuestFilesComponents) {
     this.#components = components
   }
 
-  /** @throws RESOURCE_EXHAUSTED as soon as the link has no room for this file and those beside it, ALREADY_EXISTS */
+  /**
+   * Stores a new file at `path` and counts it against the quota of the caller's link.
+   * @throws RESOURCE_EXHAUSTED as soon as this upload and the concurrent ones together exceed the
+   *   link's limit
+   * @throws ALREADY_EXISTS if the path already exists
+   */
   async add(
     source: AsyncIterable<Uint8Array>,
     path: string,

@@ -1,12 +1,15 @@
 /**
- * What guests with a link can do. The secret of the link is the first part of the path, so a guest needs no login.
+ * Routes for guests who have a share link. The link's secret is the first path segment after the
+ * prefix, so guests don't need to log in.
  *
- * `GET /v1/share/<secret>?path=` lists the shared folder, or a folder below it. `GET /v1/shared/<secret>/<path>` sends a
- * file, with `?zip` a folder, and with `?thumbnail` or `?preview` a smaller picture. `PUT /v1/shared/<secret>/<name>` adds a file, if the link is for that. It never
- * replaces one, and counts against the limits of the link.
+ * `GET /v1/share/<secret>?path=` lists the shared folder or one of its subfolders.
+ * `GET /v1/shared/<secret>/<path>` downloads a file; with `?zip` it downloads a folder, and with
+ * `?thumbnail` or `?preview` a scaled-down image. `PUT /v1/shared/<secret>/<name>` uploads a file
+ * if the link allows uploads. An upload never replaces an existing file, and counts against the
+ * link's limits.
  *
- * If the link has a password, the first answer is `{"needsPassword":true}`. `POST /v1/share/<secret>` with
- * `{"password":"…"}` exchanges it for a cookie.
+ * If the link has a password, the first response is `{"needsPassword":true}`.
+ * `POST /v1/share/<secret>` with `{"password":"…"}` exchanges the password for a cookie.
  */
 
 import { DpsError, toDpsError } from '../../base/index.js'
@@ -26,7 +29,7 @@ import type { Route } from './routes.js'
 
 const INFO = '/v1/share'
 const FILES = '/v1/shared'
-/** The page shows no more. */
+/** Maximum number of entries in a listing. The guest page doesn't display more than this. */
 const ENTRIES_MAX = 1000
 const SAME_NAMES_MAX = 1000
 
@@ -37,11 +40,15 @@ export interface GuestRoutesComponents {
   staleReads: Pick<StaleReads, 'confirmForStranger'> | undefined
   namespace: Pick<NamespaceFiles, 'stat' | 'list' | 'putFile'>
   transfer: ByteTransfer
-  /** Sends a file or a folder of the namespace, as for people who have logged in. */
+  /**
+   * Handler that sends a file or folder of the namespace. It is the same handler as for logged-in
+   * users.
+   */
   sendPath: Route['handler']
   sendThumbnail: Route['handler']
 }
 
+/** Returns the routes with which guests list, unlock, download from and upload to a share link. */
 export function guestRoutes(components: GuestRoutesComponents): Route[] {
   const { principals, people, passwords, namespace, transfer } = components
   const files = new GuestFiles(components)
@@ -53,7 +60,8 @@ export function guestRoutes(components: GuestRoutesComponents): Route[] {
       const find = () => principals.ofLink(secret, (link) => passwords.isOpen(request, link))
       const known = find()
       if (known !== undefined) return known
-      // Another node may have created or extended the link. Only a quorum knows that it has ended.
+      // Another node may have created or extended the link. Only a quorum read can confirm that it
+      // is no longer valid.
       await components.staleReads?.confirmForStranger()
       return find() ?? NOBODY
     },
@@ -99,7 +107,7 @@ export function guestRoutes(components: GuestRoutesComponents): Route[] {
       name: 'Http/guestDownload',
       verb: 'view',
       handler: async (http, call) => {
-        // Not `at`: the link doesn't show earlier versions.
+        // `at` is not allowed, because a link doesn't give access to earlier versions.
         allowOnly(http.query, ['zip', 'download', 'thumbnail', 'preview'])
         const [, ...names] = segments(http.path, FILES)
         const all = [...sharedPath(call).split('/').slice(1), ...names].filter(
@@ -123,7 +131,7 @@ export function guestRoutes(components: GuestRoutesComponents): Route[] {
           throw new DpsError('INVALID_ARGUMENT', 'api: guests add single files')
         }
         const path = await freePath(namespace, sharedPath(call), name, call)
-        // The audit log names it too.
+        // This also records the path in the audit log.
         call.usePaths([path])
         await transfer.withBody(http, (source) => files.add(source, path, call))
         http.response.statusCode = 204
@@ -133,7 +141,7 @@ export function guestRoutes(components: GuestRoutesComponents): Route[] {
   ]
 }
 
-/** Whether the guest must enter the password of the link first. */
+/** Checks whether the guest still has to enter the link's password. */
 function isLocked({ principal: { verbs } }: ApiCall): boolean {
   return !verbs.has('view') && !verbs.has('drop')
 }
@@ -155,7 +163,7 @@ async function describe({ namespace, people }: GuestRoutesComponents, path: stri
     canAdd: principal.verbs.has('drop'),
     isFile: info.kind !== 'directory',
   }
-  // Guests who add files don't see those of others.
+  // Guests with an upload link can't see the files that others have uploaded.
   if (about.canAdd)
     return { ...about, entries: [], room: roomOf(people.token(principal.token!) ?? {}) }
   if (about.isFile) return { ...about, entries: [entryOf(info)] }
@@ -170,7 +178,10 @@ async function describe({ namespace, people }: GuestRoutesComponents, path: stri
   return { ...about, entries: entries.slice(0, ENTRIES_MAX) }
 }
 
-/** What guests may still add. A field is absent if the link has no such limit. The quota of the folder is not theirs to know. */
+/**
+ * Returns how many more bytes and files guests may upload. A field is absent if the link has no
+ * such limit. The folder's own quota is not revealed to guests.
+ */
 function roomOf(link: Parameters<typeof linkQuota>[0]) {
   const { limitBytes, limitFiles, usedBytes, usedFiles } = linkQuota(link)
   return {
@@ -183,7 +194,10 @@ function entryOf({ name, kind, sizeBytes }: PathInfo) {
   return { name, kind, sizeBytes }
 }
 
-/** `photo.jpg`, or `photo (2).jpg` if there is one. */
+/**
+ * Returns an unused path in `folder` for `name`: `photo.jpg`, or `photo (2).jpg` if that already
+ * exists, and so on.
+ */
 async function freePath(
   namespace: Pick<NamespaceFiles, 'stat'>,
   folder: string,

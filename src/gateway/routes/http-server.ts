@@ -1,4 +1,4 @@
-/** Takes HTTP requests from the listener, and runs each as a call of the API. */
+/** Receives HTTP requests from the listener and runs each one as an API call. */
 import type { Readable } from 'node:stream'
 import { DpsError } from '../../base/index.js'
 import { REQUEST_ID_HEADER, STALE_READS_HEADER, STALE_SINCE_HEADER } from '../../contract/index.js'
@@ -37,13 +37,20 @@ export interface HttpServerComponents {
 }
 
 export interface HttpServerInit {
-  /** Deadline of calls that have none of their own, for routes with `hasDeadline`. */
+  /**
+   * Default deadline, in milliseconds, for routes with `hasDeadline`. It applies if the client
+   * doesn't set its own.
+   */
   unaryTimeoutMs: number
 }
 
-/** After an error, a client that doesn't read it is disconnected. */
+/** Time that a client has to read an error response before it is disconnected. */
 const ERROR_READ_MS = 10_000
 
+/**
+ * Dispatches HTTP requests to their routes, and takes care of authentication, deadlines, memory
+ * reservations and error responses.
+ */
 export class HttpServer {
   readonly #components: HttpServerComponents
   readonly #init: HttpServerInit
@@ -53,7 +60,10 @@ export class HttpServer {
     this.#init = init
   }
 
-  /** @param onAccepted called when the client may send its body. */
+  /**
+   * Runs a request as an API call. Failures are sent to the client rather than thrown.
+   * @param onAccepted called when the client may start sending the request body
+   */
   handle(request: HttpRequest, response: HttpResponse, onAccepted?: () => void): void {
     const [path, search] = splitOnce(request.url ?? '', '?')
     const sender = this.#components.senders.of(request)
@@ -73,7 +83,7 @@ export class HttpServer {
       paths: route.paths && [],
       connection: connectionOf(request),
       client: clientOf(http),
-      // With HTTP/1.1, the bytes that nobody reads stay with the operating system.
+      // With HTTP/1.1, unread bytes stay in the operating system's buffers.
       arrivingBytes: 'stream' in request ? Math.min(bodyBytes, H2_WINDOW_BYTES) : 0,
       admission: route.admission,
       from: sender.address,
@@ -90,11 +100,11 @@ export class HttpServer {
     response.setHeader('content-security-policy', SANDBOXED)
     response.setHeader('x-content-type-options', 'nosniff')
     response.setHeader('cross-origin-resource-policy', 'same-origin')
-    // The `close` event reports a broken connection. Without an error listener, it would end the
-    // process.
+    // The `close` event reports a broken connection. Without an `error` listener, the error would
+    // crash the process.
     response.on('error', () => {})
     response.once('close', () => {
-      // An error takes time to create, because of its stack.
+      // Create the error only if it is needed, because capturing a stack trace is slow.
       if (!call.isOver) call.cancel(clientGone())
       call.memory.endAnswer()
     })
@@ -118,7 +128,8 @@ export class HttpServer {
     const answered = () => {
       call.memory.setReserved(0)
       call.memory.setUnsent(response.writableLength)
-      // The rest of the body is not counted any more, so it must not stay in memory.
+      // The rest of the body is no longer accounted for, so discard it rather than keep it in
+      // memory.
       if ('stream' in request) request.resume()
     }
     this.#components.runner.run(call, work).then(answered, (error) => {
@@ -127,7 +138,10 @@ export class HttpServer {
     })
   }
 
-  /** @throws PERMISSION_DENIED for a foreign host or origin */
+  /**
+   * Identifies the caller by the API's token or session cookie, and sets the CORS headers.
+   * @throws PERMISSION_DENIED if the request's host or origin is not allowed
+   */
   #authenticate(http: HttpCall): Principal {
     const { request, response } = http
     const { access } = this.#components
@@ -137,7 +151,7 @@ export class HttpServer {
   }
 }
 
-/** Counts the connection for the principal. */
+/** Attributes the connection to the principal, and returns the principal. */
 function usedBy(
   principal: Principal,
   connection: CountedConnection | undefined,
@@ -158,7 +172,8 @@ function clientOf({ request, response }: HttpCall): AwaitedClient {
 }
 
 function noteArrivals(request: Readable, memory: CallMemory): void {
-  // An earlier listener would make the bytes flow before the handler wants them.
+  // Adding a `data` listener any earlier would start the stream flowing before the handler is ready
+  // to read it.
   request.once('resume', () =>
     request.on('data', () => {
       memory.hasMoved = true
@@ -176,7 +191,10 @@ function markStale(response: HttpResponse, sinceMs: number): void {
   if (!response.headersSent) response.setHeader(STALE_SINCE_HEADER, new Date(sinceMs).toISOString())
 }
 
-/** Tells the client that its call has failed, as well as the state of the answer allows. */
+/**
+ * Reports a failure to the client in the best way still possible: as an error response, as an error
+ * at the end of the body, or by aborting the response.
+ */
 function fail(route: Route, http: HttpCall, error: DpsError): void {
   const { response } = http
   if (response.writableEnded || isClosed(response)) return
@@ -196,12 +214,15 @@ function fail(route: Route, http: HttpCall, error: DpsError): void {
   response.once('close', () => clearTimeout(timer))
 }
 
-/** Streams of one HTTP/2 connection share its session. */
+/**
+ * Returns the object that identifies a request's connection: the session for HTTP/2, which all its
+ * streams share, or else the socket.
+ */
 function connectionOf(request: HttpRequest): object {
   return 'stream' in request ? (request.stream.session ?? request) : request.socket
 }
 
-/** The units of the header `grpc-timeout`. */
+/** Milliseconds per unit of the `grpc-timeout` header. */
 const UNIT_MS: Record<string, number> = {
   H: 3_600_000,
   M: 60_000,
@@ -211,7 +232,10 @@ const UNIT_MS: Record<string, number> = {
   n: 1e-6,
 }
 
-/** Returns the deadline that the client wants, in milliseconds; `NaN` for an invalid one. */
+/**
+ * Returns the timeout that the client requested, in milliseconds. Returns `NaN` if it is invalid,
+ * and undefined if there is none.
+ */
 function timeoutOf({ headers }: HttpRequest): number | undefined {
   const milliseconds = headers['connect-timeout-ms']
   if (milliseconds !== undefined) {

@@ -1,8 +1,10 @@
 /**
- * The IPFS gateway: `GET /ipfs/<cid>[/<path>]` sends a file. With `?format=raw` it sends a block, and with `?format=car`
- * a file or folder with all its blocks, which clients check against the CID. Anybody may use it, and gets only what is public.
+ * The IPFS gateway. `GET /ipfs/<cid>[/<path>]` serves a file. With `?format=raw` it serves a single
+ * block, and with `?format=car` it serves all blocks of a file or folder, which clients verify
+ * against the CID. It requires no authentication and serves only public data.
  *
- * Specs: https://specs.ipfs.tech/http-gateways/trustless-gateway/, https://specs.ipfs.tech/http-gateways/path-gateway/
+ * Specs: https://specs.ipfs.tech/http-gateways/trustless-gateway/,
+ * https://specs.ipfs.tech/http-gateways/path-gateway/
  */
 import { varint } from 'multiformats'
 import { base32 } from 'multiformats/bases/base32'
@@ -20,11 +22,15 @@ import type { Route } from './routes.js'
 
 const PREFIX = '/ipfs'
 const FORMATS = { raw: 'application/vnd.ipld.raw', car: 'application/vnd.ipld.car' }
-/** The blocks of a CID never change. */
+/** Allows long-term caching, because the blocks of a CID never change. */
 const CACHE_CONTROL = 'public, max-age=29030400, immutable'
-/** Each answer has one block in memory. Few are larger than this. */
+/**
+ * Memory, in bytes, reserved for each response, which holds one block at a time. Few blocks are
+ * larger than this.
+ */
 const BLOCK_BYTES = 1024 * 1024
 
+/** Returns the route of the IPFS gateway, or no routes if the gateway is disabled. */
 export function ipfsRoutes(ipfs: IpfsControl | undefined, transfer: ByteTransfer): Route[] {
   if (ipfs?.hasGateway !== true) return []
   return [
@@ -38,7 +44,7 @@ export function ipfsRoutes(ipfs: IpfsControl | undefined, transfer: ByteTransfer
         const [root, ...names] = segments(http.path, PREFIX)
         const rootCid = parseIpfsCid(root!)
         const format = formatOf(http)
-        // The same address has several forms, and caches keep them for long.
+        // The same URL has several representations, and caches keep them for a long time.
         http.response.appendHeader('vary', 'accept')
         await call.memory.reserveAnswer(BLOCK_BYTES, call.options)
         const { folders, cid } = await ipfs.resolve(rootCid, names, call.options)
@@ -65,7 +71,10 @@ function formatOf({ query, request }: HttpCall): keyof typeof FORMATS | 'file' {
   return accept.includes(FORMATS.car) ? 'car' : 'file'
 }
 
-/** @throws INVALID_ARGUMENT for a folder or a symlink */
+/**
+ * Opens a UnixFS file for streaming.
+ * @throws INVALID_ARGUMENT if the CID refers to a folder or a symlink
+ */
 async function openFile(ipfs: IpfsControl, cid: CID, { options }: ApiCall) {
   const load = (block: CID) => ipfs.load(block, options)
   const { kind, sizeBytes } = await openUnixfs(cid, load)
@@ -102,8 +111,9 @@ async function sendBlock(
 }
 
 /**
- * Sends a CAR file: a header, then each block with its length and CID before it. The folders of the path come first, so
- * that the client can verify the way from the CID that it has asked for.
+ * Sends a CAR file: a header, followed by the blocks, each prefixed with its length and CID. The
+ * folders along the path come first, so that the client can verify the path from the CID that it
+ * requested.
  */
 async function sendTree(
   ipfs: IpfsControl,
@@ -117,7 +127,7 @@ async function sendTree(
   }
   const load = (block: CID) => ipfs.load(block, options)
   const { kind } = await openUnixfs(cid, load)
-  // The entity of a folder is its listing, without the entries.
+  // For a folder, the `entity` scope covers only the listing, not the entries.
   const isWhole = scope === 'all' || (scope === 'entity' && kind === 'file')
   describe(response, cid, 'car', `${FORMATS.car}; version=1; order=dfs; dups=y`)
   if (request.method !== 'HEAD') {
@@ -134,15 +144,15 @@ async function sendTree(
   response.end()
 }
 
-/** The map `{roots: [cid], version: 1}` as DAG-CBOR. */
+/** Encodes the CAR header, which is the map `{roots: [cid], version: 1}` in DAG-CBOR. */
 function carHeader({ bytes }: CID): Buffer {
   const text = (value: string) => Buffer.from([0x60 + value.length, ...Buffer.from(value)])
-  // Tag 42 is a CID: bytes that begin with a zero.
+  // Tag 42 marks a CID, which is encoded as a byte string with a leading zero.
   const root = Buffer.from([0x81, 0xd8, 0x2a, 0x58, bytes.length + 1, 0, ...bytes])
   return section(Buffer.from([0xa2]), text('roots'), root, text('version'), Buffer.from([1]))
 }
 
-/** Puts the length of the parts before them, as an unsigned varint. */
+/** Concatenates the parts and prefixes them with their total length as an unsigned varint. */
 function section(...parts: Uint8Array[]): Buffer {
   const bytes = parts.reduce((sum, { length }) => sum + length, 0)
   const prefix = varint.encodeTo(bytes, new Uint8Array(varint.encodingLength(bytes)))

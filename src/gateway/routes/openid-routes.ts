@@ -1,8 +1,8 @@
 /**
- * Logs browsers in with an account at another server.
+ * Browser login through an OpenID Connect provider.
  *
- * `GET /v1/openid` returns the name of that server. `GET /v1/openid/login` sends the browser there, and it comes back to
- * `/v1/openid/callback`, which opens a session.
+ * `GET /v1/openid` returns the provider's name. `GET /v1/openid/login` redirects the browser to the
+ * provider, which sends it back to `/v1/openid/callback`, where a session is created.
  */
 import { DpsError, toDpsError } from '../../base/index.js'
 import type { BrowserSessions } from '../access/browser-sessions.js'
@@ -15,7 +15,7 @@ import type { Route } from './routes.js'
 
 const PATH = '/v1/openid'
 const CALLBACK = `${PATH}/callback`
-/** Ties the answer to the browser that has begun the login. */
+/** Name of the cookie that binds the provider's response to the browser that started the login. */
 const COOKIE = 'dps-openid'
 
 export interface OpenIdRoutesComponents {
@@ -24,6 +24,10 @@ export interface OpenIdRoutesComponents {
   people: Pick<PeopleControl, 'user'>
 }
 
+/**
+ * Returns the routes for OpenID login. If no provider is configured, only `GET /v1/openid` exists,
+ * and it reports an empty name.
+ */
 export function openIdRoutes({ openId, sessions, people }: OpenIdRoutesComponents): Route[] {
   const route = { method: 'GET', verb: 'probe', hasDeadline: true, paths: () => [] } as const
   const about: Route = {
@@ -65,7 +69,8 @@ export function openIdRoutes({ openId, sessions, people }: OpenIdRoutesComponent
         call.subject = name
         const browser = { from: call.from, userAgent: request.headers['user-agent'] }
         setSessionCookie(http, await sessions.openFor(user, browser))
-        // A redirect would still count as coming from the other server, and the browser would send no session.
+        // An HTTP redirect would still count as a cross-site navigation from the provider, so the
+        // browser would not send the session cookie.
         sendPage(response, '<meta http-equiv="refresh" content="0;url=/"><title>Logged in</title>')
       },
       sendError: sendErrorPage,
@@ -74,11 +79,11 @@ export function openIdRoutes({ openId, sessions, people }: OpenIdRoutesComponent
 }
 
 function setStateCookie(http: HttpCall, state: string): void {
-  // The browser must send it when it comes from the other server.
+  // `lax`, because the browser must send the cookie when it returns from the provider.
   setCookie(http, { name: COOKIE, value: state, path: PATH, maxAge: 600, sameSite: 'lax' })
 }
 
-/** People see these errors, not programs. */
+/** Sends an error as an HTML page, because these errors are seen by users rather than programs. */
 function sendErrorPage({ response }: HttpCall, error: DpsError): void {
   const { message, hint = '' } = toDpsError(error)
   const text = [message, hint].filter((each) => each !== '').map((each) => `<p>${escapeXml(each)}`)

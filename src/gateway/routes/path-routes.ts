@@ -1,15 +1,17 @@
 /**
  * Reads and writes files of the namespace over plain HTTP.
  *
- * `GET|HEAD /v1/files/<path>?stale=&at=&past=&timeoutMs=&filename=&download=` supports ranges and entity tags.
- * The header `dps-version` has the entry's version. With `?zip` it sends a folder as a zip file, or
- * only the entries that are named by `&only=`.
+ * `GET|HEAD
+ * /v1/files/<path>?stale=&at=&past=&timeoutMs=&filename=&download=` supports ranges and ETags. The `dps-version`
+ * header contains the entry's version. With `?zip` it sends a folder as a zip archive, optionally
+ * restricted to the entries listed in `&only=`.
  *
  * `PUT
  * /v1/files/<path>?policy=&chunkSizeBytes=&chunker=&mode=&uid=&gid=&mtimeNs=&ttlMs=&name=&version=&progressHz=`
- * stores the body there. The answer has one JSON line for each event. A failure after the first
- * event is the last line. With `If-None-Match: *` the file is stored only when the path doesn't
- * exist, with `If-Match` only over the content with this entity tag.
+ * stores the request body at the path. The response has one line of JSON per event. If a failure
+ * occurs after the first event, it is reported as the last line. With `If-None-Match: *` the file
+ * is stored only if the path doesn't exist, and with `If-Match` only if the existing file has the
+ * given ETag.
  *
  * `DELETE /v1/files/<path>?recursive=&version=` removes a file or folder.
  */
@@ -40,7 +42,7 @@ import { sendFolderZip } from './folder-zip.js'
 import type { Route } from './routes.js'
 
 const PREFIX = '/v1/files'
-/** The content of a path may change, so browsers must check its entity tag each time. */
+/** Makes browsers revalidate the ETag on every request, because the file at a path can change. */
 const CACHE_CONTROL = 'private, no-cache'
 
 export interface PathRoutesComponents {
@@ -48,6 +50,7 @@ export interface PathRoutesComponents {
   transfer: ByteTransfer
 }
 
+/** Returns the GET, PUT and DELETE routes under `/v1/files`. */
 export function pathRoutes(components: PathRoutesComponents): Route[] {
   const path = `${PREFIX}/*`
   const paths = (http: HttpCall) => [clusterPath(http.path)]
@@ -66,7 +69,7 @@ export function pathRoutes(components: PathRoutesComponents): Route[] {
       name: 'Http/put',
       verb: 'write',
       paths,
-      // A short body may name large chunks.
+      // With a draft, even a short body can refer to large chunks.
       requestBytes: (bodyBytes, { query }) =>
         query.has('draft') ? UPLOAD_BYTES : Math.min(bodyBytes, UPLOAD_BYTES),
       handler: (http, call) => put(components, http, call),
@@ -85,7 +88,10 @@ export function pathRoutes(components: PathRoutesComponents): Route[] {
   ]
 }
 
-/** Opens the current file, or the one that the query names with `at` (a block) or `past` (a past version). */
+/**
+ * Opens the current version of a file, or the version that the query selects with `at` (a history
+ * block) or `past` (an earlier version).
+ */
 export function openVersion(
   namespace: Pick<NamespaceFiles, 'open' | 'past'>,
   path: string,
@@ -173,7 +179,10 @@ async function put(
   )
 }
 
-/** Reports a put as if the cluster had none of its bytes before. Otherwise anybody could confirm a guess of other people's files. */
+/**
+ * Rewrites a put event as if none of the data had been deduplicated. Otherwise any user could
+ * confirm a guess about the contents of other users' files.
+ */
 function withoutDeduplication(event: PutEvent): PutEvent {
   if (event.type === 'added') return { ...event, newBytes: event.sizeBytes }
   if (event.type !== 'summary') return event
@@ -195,7 +204,10 @@ async function remove(
   response.end()
 }
 
-/** Returns the version that the entry must have: from the conditions of the request, or `?version=`. */
+/**
+ * Returns the version that the entry must have, derived from the request's conditional headers or
+ * from `?version=`. Zero means that the entry must not exist.
+ */
 async function expectedVersion(
   namespace: Pick<NamespaceFiles, 'stat'>,
   { path, query, request }: HttpCall,
@@ -209,7 +221,10 @@ async function expectedVersion(
   throw new DpsError('ABORTED', 'the file has another content now')
 }
 
-/** A condition in a header that isn't met has a status of its own (RFC 9110, 13.1). */
+/**
+ * Sends the error of a PUT or DELETE. A failed precondition header results in status 412 (RFC 9110,
+ * 13.1).
+ */
 function sendPutError(http: HttpCall, error: DpsError): void {
   const { 'if-match': wanted, 'if-none-match': unwanted } = http.request.headers
   const isUnmet =
@@ -234,7 +249,7 @@ const PUT_PARAMETERS = [
   'draft',
   'kept',
 ]
-/** Only for a put with a draft. */
+/** Query parameters that are allowed in a PUT with a draft, which may be a retry. */
 const REPEATED_PARAMETERS = [...PUT_PARAMETERS, 'clusterId', 'index', 'epoch']
 
 function putOptions(query: URLSearchParams): PutOptions {
@@ -264,6 +279,11 @@ function number<K extends string>(query: URLSearchParams, key: K): { [P in K]?: 
   return (value === undefined ? {} : { [key]: value }) as { [P in K]?: number }
 }
 
+/**
+ * Parses an `mtimeNs` parameter into file attributes. Returns an empty object if the text is
+ * missing or empty.
+ * @throws INVALID_ARGUMENT if the text is not a signed 64-bit integer
+ */
 export function parseMtime(text: string | null | undefined): { mtimeNs?: bigint } {
   if (!text) return {}
   if (/^-?\d{1,19}$/.test(text)) {
@@ -273,7 +293,10 @@ export function parseMtime(text: string | null | undefined): { mtimeNs?: bigint 
   throw new DpsError('INVALID_ARGUMENT', `api: mtimeNs=${text} is not a time in nanoseconds`)
 }
 
-/** Keeps a slash at the end, because it means that the path must be a directory. */
+/**
+ * Converts a URL path to a namespace path. A trailing slash is preserved, because it means that the
+ * path must be a directory.
+ */
 function clusterPath(path: string): string {
   const names = path === `${PREFIX}/` ? [] : segments(path, PREFIX)
   return `/${names.join('/')}${path.endsWith('/') && names.length > 0 ? '/' : ''}`

@@ -1,6 +1,7 @@
 /**
- * Routes without a token. `/live` (liveness): the process answers. `/ready` (readiness): this node can serve requests.
- * `/health`: the state of this node and its cluster. `/metrics` is for programs on this machine.
+ * Monitoring routes that need no token. `/live` (liveness) shows that the process responds,
+ * `/ready` (readiness) that this node can serve requests, and `/health` reports the state of this
+ * node and its cluster. `/metrics` is available without a token only to programs on this machine.
  */
 import { DpsError } from '../../base/index.js'
 import type { Metrics } from '../../observability/index.js'
@@ -15,6 +16,7 @@ export interface ProbeRoutesComponents {
   metrics: Metrics
 }
 
+/** Returns the routes for `/live`, `/ready`, `/metrics` and `/health`. */
 export function probeRoutes({ node, metrics }: ProbeRoutesComponents): Route[] {
   const probe = (path: string, name: string, handler: Route['handler']): Route => ({
     method: 'GET',
@@ -24,10 +26,11 @@ export function probeRoutes({ node, metrics }: ProbeRoutesComponents): Route[] {
     hasDeadline: true,
     handler,
   })
-  // These answer at once. A stranger at the same address must not make a node look dead.
+  // These routes respond immediately and bypass admission control, so that an unauthenticated
+  // client at the same address can't make the node look dead.
   const free = (route: Route): Route => ({ ...route, admission: 'always' })
   return [
-    // A restart mends neither a disk nor another node, so nothing else counts here.
+    // Liveness checks nothing else, because a restart fixes neither a failed disk nor another node.
     free(probe('/live', 'live', async ({ response }) => sendJson(response, 200, { ok: true }))),
     free(
       probe('/ready', 'ready', async ({ response }) => {
@@ -36,7 +39,7 @@ export function probeRoutes({ node, metrics }: ProbeRoutesComponents): Route[] {
       }),
     ),
     probe('/metrics', 'metrics', async ({ response, sender }, { principal }) => {
-      // The metrics count everybody's files and calls.
+      // The metrics cover the files and calls of all users.
       if (isKnown(principal)) authorise(principal, { verb: 'read', paths: EVERYTHING })
       else if (!sender.isLocal) {
         throw new DpsError(
@@ -68,8 +71,9 @@ export function probeRoutes({ node, metrics }: ProbeRoutesComponents): Route[] {
 type Problem = NodeHealth['problems'][number]
 
 /**
- * Says only which parts have problems. The texts may name paths, nodes and servers, and behind a proxy even a caller
- * on this machine may be a stranger.
+ * Redacts problems so that they only show which services are affected. The full messages may
+ * contain paths, node names and server names, and behind a proxy even a local caller may be
+ * untrusted.
  */
 function withoutDetails(problems: readonly Problem[]): Problem[] {
   return [...new Set(problems.map(({ serviceId }) => serviceId))].map((serviceId) => ({

@@ -1,4 +1,4 @@
-/** The list of HTTP routes, and the answers to requests that match none of them. */
+/** The HTTP routing table, and the responses to requests that match no route. */
 
 import { DpsError } from '../../base/index.js'
 import type { Principal, Verb } from '../access/principal.js'
@@ -8,68 +8,105 @@ import { type HttpCall, sendError } from '../http/http.js'
 export interface Route {
   /** HTTP method. `GET` also serves `HEAD`. */
   readonly method: string
-  /** `/v1/content` matches exactly, `/v1/content/*` everything that begins with `/v1/content/`. */
+  /**
+   * URL path to match. `/v1/content` matches exactly, and `/v1/content/*` matches every path that
+   * starts with `/v1/content/`.
+   */
   readonly path: string
   /** Name for metrics and log lines, for example `Http/get`. */
   readonly name: string
-  /** True if the handler calls `askForBody`, because it may refuse the request first. */
+  /**
+   * True if the handler calls `askForBody` itself, so that it can reject the request before the
+   * client sends the body.
+   */
   readonly asksForBody?: boolean
   /** True if the handler reads a small body before it waits for anything. */
   readonly readsBodyAtOnce?: boolean
   /**
-   * Returns the memory for a body of at most this size, and for the work on it. The request waits until there is room.
-   * @default that for an upload
+   * Returns the memory, in bytes, needed to receive and process a body of at most `bodyBytes`. The
+   * request waits until that much is available.
+   * @default the amount for an upload
    */
   readonly requestBytes?: ((bodyBytes: number, http: HttpCall) => number) | undefined
-  /** Memory for the answer. Not needed for small ones, nor for those that `ByteTransfer` sends. @default 0 */
+  /**
+   * Memory, in bytes, to reserve for the response. Not needed for small responses or for those that
+   * `ByteTransfer` sends.
+   * @default 0
+   */
   readonly answerBytes?: number | undefined
   /** See {@link ApiCallInit}. */
   readonly admission?: ApiCallInit['admission']
   readonly verb: Verb
   /**
-   * Returns the paths of the namespace that the request reads or changes. Without it, the request concerns
-   * everything. @throws INVALID_ARGUMENT
+   * Returns the namespace paths that the request reads or changes. If omitted, the request is
+   * treated as affecting all paths.
+   * @throws INVALID_ARGUMENT
    */
   readonly paths?: (http: HttpCall) => readonly string[]
-  /** Whether a call without a deadline of its own gets the default one. @default false */
+  /**
+   * Whether the default deadline applies to calls that don't set their own.
+   * @default false
+   */
   readonly hasDeadline?: boolean
-  /** Whether the request changes nothing. @default for `GET` */
+  /**
+   * Whether the request is read-only.
+   * @default true for `GET` and `HEAD`
+   */
   readonly isSafe?: boolean
   readonly audit?: AuditKind | undefined
   /**
-   * Whether a read may be answered from this node's replica while there is no quorum. `default`: unless the request refuses
-   * it with a header. `on-request`: if it asks for it. @default 'default'
+   * Whether a read may be served from this node's replica while there is no quorum. `default`
+   * allows it unless the request opts out with a header, and `on-request` allows it only if the
+   * request opts in.
+   * @default 'default'
    */
   readonly staleReads?: 'default' | 'on-request' | 'never'
-  /** Answers the request. Errors that it throws are sent to the client. */
+  /** Handles the request. Any error that it throws is sent to the client. */
   handler(http: HttpCall, call: ApiCall): Promise<void>
-  /** Finds out who sends the request. @default by the token or cookie of the API */
+  /**
+   * Identifies the sender of the request.
+   * @default authentication by API token or session cookie
+   */
   readonly authenticate?: (http: HttpCall) => Promise<Principal>
-  /** Sends an error before anything else was sent. @default JSON with the error's HTTP status */
+  /**
+   * Sends an error response. It is only called if no headers have been sent yet.
+   * @default JSON with the error's HTTP status
+   */
   readonly sendError?: (http: HttpCall, error: DpsError) => void
 }
 
-/** A protocol whose requests are told from others by their headers, not by their paths. */
+/** A protocol whose requests are recognised by their headers rather than by their paths. */
 export interface ProtocolRoutes {
   accepts(http: HttpCall): boolean
-  /** Like `accepts`, for a path that neither a route nor the web app has. */
+  /**
+   * Checks whether the protocol handles a request whose path matches neither a route nor a file of
+   * the web app.
+   */
   acceptsUnknown(http: HttpCall): boolean
   routeOf(http: HttpCall): Route
 }
 
+/**
+ * The routing table. An exact path takes precedence over a prefix, and a longer prefix over a
+ * shorter one.
+ */
 export class Routes {
-  /** Every route that `find` can return, except those of the protocol. The non-interference test calls each of them. */
+  /**
+   * Every route that `find` can return, except those of the protocol. The non-interference test
+   * calls each of them.
+   */
   readonly all: readonly Route[]
   readonly #exact = new Map<string, Route[]>()
-  /** Routes for everything below a path, the longest path first. */
+  /** Routes that match a path prefix, longest prefix first. */
   readonly #below: [prefix: string, routes: Route[]][]
 
   readonly #webApp: Route | undefined
   readonly #protocol: ProtocolRoutes | undefined
 
   /**
-   * @param webApp answers requests of browsers that no other route matches
-   * @param protocol answers requests that it accepts, whatever their path
+   * Builds the routing table.
+   * @param webApp handles browser requests that match no other route
+   * @param protocol handles the requests that it accepts, regardless of their path
    */
   constructor(routes: readonly Route[], webApp?: Route, protocol?: ProtocolRoutes) {
     this.all = [...routes, ...(webApp ? [webApp] : []), PREFLIGHT, UNKNOWN]
@@ -85,7 +122,9 @@ export class Routes {
     this.#below = [...below].sort(([a], [b]) => b.length - a.length)
   }
 
-  /** Always returns a route: for requests that match none, one that answers with an error. */
+  /**
+   * Returns the route for a request. If no route matches, returns one that responds with an error.
+   */
   find(http: HttpCall): Route {
     if (this.#protocol?.accepts(http)) return this.#protocol.routeOf(http)
     const { path, request } = http
@@ -94,7 +133,7 @@ export class Routes {
     if (here.length === 0 && !isOfWebApp(http) && this.#protocol?.acceptsUnknown(http)) {
       return this.#protocol.routeOf(http)
     }
-    // The browser asks whether a web page may send the request that it wants to send.
+    // This is a CORS preflight request.
     if (method === 'OPTIONS' && headers.origin !== undefined) return PREFLIGHT
     if (here.length === 0) return this.#isForWebApp(http) ? this.#webApp! : UNKNOWN
     const wanted =
@@ -103,8 +142,8 @@ export class Routes {
   }
 
   /**
-   * Returns whether the request goes to the web app. Programs get an error for an unknown path instead of a
-   * page.
+   * Checks whether an unmatched request should go to the web app. For an unknown path, API clients
+   * get an error instead of a page.
    */
   #isForWebApp(http: HttpCall): boolean {
     const {
@@ -122,22 +161,27 @@ export class Routes {
   }
 }
 
+/** Checks whether the client expects an HTML page rather than an API response. */
 export function wantsPage({ path, request: { headers } }: HttpCall): boolean {
   if (headers.accept?.includes('text/html')) return true
-  // After a 401 here, Nextcloud's desktop client would ask for a password instead of opening the browser.
+  // After a 401 here, Nextcloud's desktop client would ask for a password instead of opening the
+  // browser.
   return path === '/' && headers['user-agent']?.includes(' mirall/') === true
 }
 
 /**
- * The files of the web app, also those of its earlier versions: a bucket with the name `assets` must never supply its
- * scripts.
+ * Checks whether the request is for a static file of the web app, including files of its earlier
+ * versions. An S3 bucket named `assets` must never be able to supply the web app's scripts.
  */
 function isOfWebApp({ path, request: { method } }: HttpCall): boolean {
   const isRead = method === 'GET' || method === 'HEAD'
   return isRead && (ROOT_FILE.test(path) || ASSET.test(path))
 }
 
-/** Not every name with a dot: buckets are often named like hosts. */
+/**
+ * Matches the web app's top-level files. It lists specific extensions because buckets are often
+ * named like hostnames, with dots.
+ */
 const ROOT_FILE = /^\/[^/]+\.(html|js|css|json|webmanifest|svg|png|ico|txt)$/
 const ASSET = /^\/assets\/[^/]+-[\w-]{8}\.(js|css)$/
 
@@ -152,7 +196,10 @@ const UNKNOWN: Route = {
   },
 }
 
-/** The headers of the answer were set when the origin was checked. */
+/**
+ * Responds to CORS preflight requests. The response headers have already been set by the origin
+ * check.
+ */
 const PREFLIGHT: Route = {
   method: 'OPTIONS',
   path: '*',
@@ -164,7 +211,10 @@ const PREFLIGHT: Route = {
   },
 }
 
-/** Answers a method that the path doesn't have: `OPTIONS` with the list, others with 405. */
+/**
+ * Returns the route for a method that the path doesn't support. It responds to `OPTIONS` with the
+ * allowed methods, and to anything else with 405.
+ */
 function otherMethod(here: readonly Route[]): Route {
   const { verb, authenticate } = here[0]!
   const methods = here.flatMap(({ method }) => (method === 'GET' ? ['GET', 'HEAD'] : [method]))
@@ -173,7 +223,8 @@ function otherMethod(here: readonly Route[]): Route {
     path: '*',
     name: 'Http/other-method',
     verb,
-    // Otherwise a client with a valid login of that protocol would be told that it is wrong.
+    // Use the path's own authentication. Otherwise a client with valid credentials for that
+    // protocol would be told that they are wrong.
     ...(authenticate && { authenticate }),
     paths: () => [],
     handler: async (http) => {

@@ -1,9 +1,10 @@
 /**
- * Logs browsers in and out.
+ * Browser login and logout.
  *
- * `POST /v1/session` with `{"code":"…"}` exchanges a one-time code for a cookie, and so does `{"user":"…",
- * "password":"…"}` and a passkey. `GET /v1/passkeys` returns the challenge that a passkey signs. `DELETE /v1/session`
- * ends the session. `GET /v1/session` answers 204 with a session and 401 without.
+ * `POST /v1/session` issues a session cookie in exchange for a one-time code (`{"code":"…"}`), a
+ * password (`{"user":"…","password":"…"}`) or a passkey. `GET /v1/passkeys` returns the challenge
+ * for a passkey to sign. `DELETE /v1/session` closes the session. `GET /v1/session` responds with
+ * 204 if there is a session, and 401 otherwise.
  */
 
 import { DpsError } from '../../base/index.js'
@@ -29,6 +30,10 @@ export interface SessionRoutesComponents {
   passkeys: Passkeys
 }
 
+/**
+ * Returns the routes that create, check and close browser sessions, and the route for passkey
+ * challenges.
+ */
 export function sessionRoutes({
   sessions,
   people,
@@ -50,7 +55,7 @@ export function sessionRoutes({
   ) => {
     const attempt = limits.attempt(name, browser.from, device)
     const user = people.user(name)
-    // The same error for both, so that nobody can find out who is a user.
+    // An unknown user and a wrong password get the same error, to prevent user enumeration.
     if (!(await isPassword(password, user?.password, attempt)) || user === undefined) {
       throw new DpsError('UNAUTHENTICATED', 'the name or the password is wrong', {
         hint: 'an admin can set a new password: dps-node user set NAME --new-password',
@@ -85,11 +90,12 @@ export function sessionRoutes({
       method: 'POST',
       name: 'Http/login',
       readsBodyAtOnce: true,
-      // Needs no token, because the code or the password proves the identity of the sender.
+      // No token is required, because the code or password authenticates the sender.
       verb: 'probe',
       handler: async (http, call) => {
         const login = await loginOf(http.request)
-        // People type passwords into the wrong field, so only names that exist are logged.
+        // Users sometimes type their password into the name field, so only existing user names are
+        // logged.
         const isUser = 'user' in login && people.user(login.user) !== undefined
         call.subject = 'code' in login ? BROWSER.name : isUser ? login.user : 'unknown user'
         const host = URL.parse(http.sender.origin)?.host ?? ''
@@ -118,7 +124,7 @@ export function sessionRoutes({
         call.outlivesRights = true
         if (login !== undefined) await sessions.close(user, login, call.options)
         setSessionCookie(http)
-        // The browser has kept thumbnails.
+        // Clear the thumbnails that the browser has cached.
         response.setHeader('clear-site-data', '"cache"')
         sendNothing(response)
       },
@@ -130,7 +136,8 @@ export function sessionRoutes({
       verb: 'probe',
       handler: async (http, { principal }) => {
         if (isKnown(principal)) sendNothing(http.response)
-        // Sent and not thrown: a browser that only asks is no refused attempt for the audit log.
+        // The error is sent rather than thrown, so that a mere session check doesn't appear in the
+        // audit log as a rejected attempt.
         else sendError(http, new DpsError('UNAUTHENTICATED', 'nobody has logged in here'))
       },
     },

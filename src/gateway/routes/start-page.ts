@@ -1,7 +1,7 @@
 /**
- * The page that a browser shows at the node's API address. It says that the node is running,
- * shows its health, and lists the next steps. It is one page without external resources. It reads
- * the state from `/health`, which needs no token, so it contains no secrets.
+ * The fallback page that a browser shows at the node's API address. It confirms that the node is
+ * running, shows its health, and lists the next steps. It is a single page without external
+ * resources. It reads the state from `/health`, which requires no token, so it contains no secrets.
  */
 import { createHash } from 'node:crypto'
 import { type CommandForm, commandIn } from '../../base/index.js'
@@ -68,7 +68,11 @@ const MARK =
   '<rect x="1.75" y="12.75" width="9.5" height="9.5" rx="2.4"/><rect x="12.75" y="12.75" width="9.5" height="9.5" rx="2.4"/><rect x="7.25" y="1.75" width="9.5" height="9.5" rx="2.4"/>'
 const ICON = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 24 24"><style>rect{fill:#15201b}@media(prefers-color-scheme:dark){rect{fill:#e6ece8}}</style>${MARK}</svg>`
 
-/** @param form must contain nothing that HTML would have to escape */
+/**
+ * Renders the HTML of the start page.
+ * @param form how to spell the commands shown. It is inserted without escaping, so it must not
+ *   contain HTML special characters
+ */
 export const startPage = (form: CommandForm) => `<!doctype html>
 <html lang="en">
 <head>
@@ -101,7 +105,10 @@ export const startPage = (form: CommandForm) => `<!doctype html>
 
 const hashOf = (text: string) => `'sha256-${createHash('sha256').update(text).digest('base64')}'`
 
-/** Allows the page to use its own script and style and to call this node, and nothing else. */
+/**
+ * Content Security Policy of the start page. It allows only the page's own script and style, and
+ * requests to this node.
+ */
 export const START_PAGE_POLICY = [
   "default-src 'none'",
   `script-src ${hashOf(SCRIPT)}`,

@@ -1,6 +1,7 @@
 /**
- * `PUT /v1/sync/<path>?pass=&clusterId=&index=&epoch=&parentId=&id=&version=&mode=&mtimeNs=&sizeBytes=&draft=&kept=` is
- * `SyncService.ApplyChanges` for one file of any size. Its bytes travel as plain HTTP, as those of a put do.
+ * `PUT
+ * /v1/sync/<path>?pass=&clusterId=&index=&epoch=&parentId=&id=&version=&mode=&mtimeNs=&sizeBytes=&draft=&kept=` is the equivalent of `SyncService.ApplyChanges`
+ * for a single file of any size. As in a regular put, the data is sent as a plain HTTP body.
  */
 import { DpsError } from '../../base/index.js'
 import { ApplyChangesResponseSchema, answerToJson } from '../../contract/index.js'
@@ -37,6 +38,7 @@ const PARAMETERS = [
 ]
 const MODE_MAX = 0xffff_ffff
 
+/** Returns the route through which sync clients upload a single file. */
 export function syncRoute(components: PathRoutesComponents): Route {
   return {
     method: 'PUT',
@@ -44,7 +46,7 @@ export function syncRoute(components: PathRoutesComponents): Route {
     name: 'Http/syncUpload',
     verb: 'write',
     paths: (http) => [pathOf(http)],
-    // A short body may name large chunks.
+    // Even a short body can refer to large chunks.
     requestBytes: () => UPLOAD_BYTES,
     handler: (http, call) => upload(components, http, call),
   }
@@ -83,7 +85,7 @@ async function upload(
     namespace.sync.upload(change, partsOf(http, body), options),
   )
   const json = answerToJson(ApplyChangesResponseSchema, await appliedToWire(applied, call))
-  // The call may have been answered with an error meanwhile.
+  // An error response may have been sent in the meantime.
   call.options.signal.throwIfAborted()
   ;(response as NodeJS.WritableStream).write(`${JSON.stringify(json)}\n`)
   endEarly(request, response)

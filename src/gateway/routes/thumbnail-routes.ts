@@ -1,7 +1,7 @@
 /**
- * `GET /v1/thumbnails/<path>?cid=` sends a small JPEG of a picture or video, and with `?preview` a large one. The answer
- * is 204 for other files, and for those that can't be decoded; with `?required` it is 404.
- * With the `cid` of the file, browsers keep the JPEG.
+ * `GET /v1/thumbnails/<path>?cid=` serves a small JPEG of an image or video, or a large one with
+ * `?preview`. For other files, and for files that can't be decoded, the response is 204, or 404
+ * with `?required`. If `cid` matches the file, browsers may cache the JPEG indefinitely.
  */
 
 import { DpsError } from '../../base/index.js'
@@ -26,6 +26,7 @@ export interface ThumbnailRoutesComponents {
 
 const pathOf = ({ path }: HttpCall) => `/${segments(path, PREFIX).join('/')}`
 
+/** Returns the route that serves thumbnails and previews under `/v1/thumbnails`. */
 export function thumbnailRoutes(components: ThumbnailRoutesComponents): Route[] {
   return [
     {
@@ -43,7 +44,8 @@ export function thumbnailRoutes(components: ThumbnailRoutesComponents): Route[] 
 function pictureOf(content: OpenContent, { memory, options }: ApiCall): Picture {
   return {
     file: content,
-    // As for the largest file. So a person has few pictures in the queue, and others get their turn.
+    // Reserve enough for the largest possible file. This limits how many images one user can have
+    // in the queue, so that other users are not starved.
     begin: async () => await memory.reserveRequest(PICTURE_BYTES_MAX, options),
   }
 }
@@ -67,7 +69,8 @@ async function send(
       ...options,
       size,
       onMissing: (decoder) => response.setHeader('dps-missing-decoder', decoder),
-      // The bytes are at hand now, and may be cold when somebody asks for the time.
+      // Cache the capture time now, while the data is at hand. The file may be in cold storage by
+      // the time it is requested.
       onMade: async () =>
         (await captureTimes?.cached([cid]))?.[0] ?? captureTimes?.read(cid, content, options),
     })
@@ -78,7 +81,8 @@ async function send(
       throw new DpsError('NOT_FOUND', `${content.info.path} has no preview`)
     else {
       response.statusCode = 204
-      // A later version of the node may be able to read it.
+      // Don't let browsers cache this, because a later version of the node may be able to decode
+      // the file.
       response.setHeader('cache-control', 'private, no-cache')
       response.end()
     }

@@ -1,16 +1,16 @@
 /**
- * Resumable uploads over plain HTTP, as in the protocol tus 1.0 (https://tus.io).
+ * Resumable uploads over plain HTTP, following the tus 1.0 protocol (https://tus.io).
  *
- * `POST /v1/uploads` begins an upload of `Upload-Length` bytes. `Upload-Metadata` says where the file
- * will be: `path`, and `filename` if that is a directory. The other keys are the parameters of
- * `PUT /v1/files`: `policy`, `mode`, `mtimeNs` and `version`. The answer has the address of the upload
- * in `Location`. The request may contain the first bytes.
+ * `POST /v1/uploads` starts an upload of `Upload-Length` bytes. `Upload-Metadata` specifies the
+ * destination: `path`, plus `filename` if the path is a directory. The other keys are the
+ * parameters of `PUT /v1/files`: `policy`, `mode`, `mtimeNs` and `version`. The response contains
+ * the URL of the upload in `Location`. The request may already include the first bytes.
  *
- * With `Upload-Checksum`, the bytes of a request are only kept if all of them have arrived unchanged.
+ * With `Upload-Checksum`, the data of a request is only kept if all of it arrives intact.
  *
- * `HEAD` on that address says in `Upload-Offset` how many bytes have arrived, `PATCH` sends further
- * ones, `DELETE` gives up. After the last byte the file is at its path, which is in
- * `Content-Location`.
+ * `HEAD` on the upload's URL reports in `Upload-Offset` how many bytes have been received, `PATCH`
+ * appends more data, and `DELETE` cancels the upload. After the last byte, the file appears at its
+ * path, which is returned in `Content-Location`.
  */
 import { DpsError } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
@@ -34,13 +34,17 @@ export interface UploadRoutesComponents {
   transfer: ByteTransfer
 }
 
+/** Returns the routes of the tus protocol under `/v1/uploads`. */
 export function uploadRoutes({ uploads, transfer }: UploadRoutesComponents): Route[] {
   const append = (id: string, offset: number, http: HttpCall, { options }: ApiCall) =>
     transfer.withBody(http, (source) =>
       uploads.append(id, offset, source, { ...options, checksum: checksumOf(http) }),
     )
 
-  /** Checks the path for each use of an upload, because the rights of its sender may have changed. */
+  /**
+   * Returns the upload's ID after authorising its path. This is repeated on every request, because
+   * the sender's permissions may have changed.
+   */
   const authorisedId = async (http: HttpCall, call: ApiCall) => {
     call.usePaths([await uploads.pathOf(idOf(http), call.options)])
     return idOf(http)
@@ -51,7 +55,7 @@ export function uploadRoutes({ uploads, transfer }: UploadRoutesComponents): Rou
     const created = await uploads.create(newUpload(http), call.options)
     response.setHeader('location', `${PREFIX}/${created.id}`)
     const hasBody = request.headers['content-type'] === BODY_TYPE
-    // An empty file needs no further request.
+    // An empty file is complete without another request.
     const isNext = hasBody || created.sizeBytes === 0
     answer(http, 201, isNext ? await append(created.id, 0, http, call) : created)
   }
@@ -76,7 +80,7 @@ export function uploadRoutes({ uploads, transfer }: UploadRoutesComponents): Rou
     },
   })
   const one = `${PREFIX}/*`
-  // Only the sender of an upload knows its random id.
+  // Only the client that started an upload knows its random ID.
   const begun = { verb: 'write', paths: () => [] } as const
   return [
     {
@@ -125,7 +129,10 @@ export function uploadRoutes({ uploads, transfer }: UploadRoutesComponents): Rou
   ]
 }
 
-/** @throws INVALID_ARGUMENT if `Upload-Checksum` is not an algorithm that this node knows, and a hash in base64 */
+/**
+ * Parses the `Upload-Checksum` header, if present.
+ * @throws INVALID_ARGUMENT unless it consists of a supported algorithm and a base64 digest
+ */
 function checksumOf({ request: { headers } }: HttpCall): UploadChecksum | undefined {
   const header = headers['upload-checksum']?.toString()
   if (header === undefined) return undefined
@@ -177,7 +184,10 @@ function describePut(response: HttpResponse, put: NonNullable<UploadState['put']
   response.setHeader(VERSION_HEADER, put.version)
 }
 
-/** @throws INVALID_ARGUMENT */
+/**
+ * Reads the parameters of a new upload from the request headers.
+ * @throws INVALID_ARGUMENT if `Upload-Length` is missing or a value is malformed
+ */
 function newUpload({ request: { headers } }: HttpCall): NewUpload {
   const sizeBytes = parseCount(headers['upload-length']?.toString(), 'Upload-Length')
   if (sizeBytes === undefined) {
@@ -202,7 +212,9 @@ function newUpload({ request: { headers } }: HttpCall): NewUpload {
   }
 }
 
-/** Parses `key base64,key base64`. Keys that this node doesn't know are allowed. */
+/**
+ * Parses an `Upload-Metadata` header of the form `key base64,key base64`. Unknown keys are allowed.
+ */
 function parseMetadata(header: string): Map<string, string> {
   const pairs = header.split(',').map((pair) => pair.trim().split(' '))
   return new Map(

@@ -1,10 +1,10 @@
 /**
- * Serves the web app: the files that its build has written into one folder. Anybody may load them,
- * because they contain no data.
+ * Serves the web app's static files from its build directory. They are public, because they contain
+ * no user data.
  *
- * Names in `/assets/` contain a hash of the file, so browsers keep them for ever. If `<name>.br` or
- * `<name>.gz` exists, browsers that understand it get that file. Any other address returns the app, which
- * then shows the page for this address.
+ * File names in `/assets/` include a content hash, so browsers may cache them indefinitely. If
+ * `<name>.br` or `<name>.gz` exists, it is served to browsers that accept that encoding. Any other
+ * URL returns the app itself, which then displays the page for that URL.
  */
 import { createHash } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
@@ -17,7 +17,10 @@ import { appType } from '../http/media-types.js'
 import { type Route, wantsPage } from './routes.js'
 import { START_PAGE_POLICY, startPage } from './start-page.js'
 
-/** Allows no name that begins with a dot, so a path can't leave the folder. */
+/**
+ * Matches paths that are safe to serve. No segment may start with a dot, so a path can't escape the
+ * directory.
+ */
 const SAFE_PATH = /^(\/[\w@-][\w.@-]*)+$/
 const ENCODINGS = [
   ['br', '.br'],
@@ -25,7 +28,8 @@ const ENCODINGS = [
 ] as const
 
 /**
- * Content security policy: pages load only files from this node, and run only scripts from the app's files.
+ * Content Security Policy of the web app: pages may only load resources from this node, and only
+ * run scripts from the app's files.
  */
 const POLICY = [
   "default-src 'none'",
@@ -43,7 +47,10 @@ const POLICY = [
   "frame-ancestors 'none'",
 ].join('; ')
 
-/** @param directory where the built app is; without it, `/` shows a plain page */
+/**
+ * Returns the route that serves the web app.
+ * @param directory the directory of the built app. Without it, a plain start page is served instead
+ */
 export function webAppRoute(
   access: Pick<AccessControl, 'checkHost' | 'principalOf'>,
   directory: string | undefined,
@@ -55,7 +62,8 @@ export function webAppRoute(
     name: 'Http/web-app',
     verb: 'probe',
     hasDeadline: true,
-    // Browsers send an `Origin` for scripts. Behind a proxy that the node doesn't know, a refusal would leave the page blank.
+    // Only the host is checked. Browsers send an `Origin` header for scripts, and behind an
+    // unconfigured proxy, rejecting it would leave the page blank.
     authenticate: async (http) => {
       access.checkHost(http.request)
       return access.principalOf(http)
@@ -64,7 +72,10 @@ export function webAppRoute(
   }
 }
 
-/** Tells the app how commands for this node are typed. Its login page shows one too, so anybody may ask. */
+/**
+ * Returns the route that tells the web app how to spell CLI commands for this node. It requires no
+ * authentication, because the login page shows a command too.
+ */
 export function commandFormRoute(form = PLAIN_FORM): Route {
   return {
     method: 'GET',
@@ -79,7 +90,9 @@ export function commandFormRoute(form = PLAIN_FORM): Route {
   }
 }
 
-/** The paths of this machine may tell the name of its user. */
+/**
+ * Removes local paths from a command form, because they may reveal the name of the machine's user.
+ */
 function withoutPaths({ program, nodeFlag, executable }: CommandForm): CommandForm {
   const isGeneral = /^(npx dps-node|(node |\.\/)?bin[/\\]dps-node\.cjs)$/.test(program)
   return {
@@ -137,7 +150,10 @@ async function serve(
   else (response as NodeJS.WritableStream).end(bytes)
 }
 
-/** Returns the file, in the smallest form that the browser understands. */
+/**
+ * Reads a static file in the most compact encoding that the browser accepts. Returns undefined if
+ * it can't be read.
+ */
 async function fileAt(directory: string, path: string, accepted: string) {
   const wanted = ENCODINGS.filter(([encoding]) => accepted.includes(encoding))
   for (const [encoding, ending] of [...wanted, [undefined, ''] as const]) {

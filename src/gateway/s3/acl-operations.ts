@@ -1,4 +1,4 @@
-/** Reads and changes the ACLs of buckets and objects. */
+/** S3 operations that get and set the ACLs of buckets and objects. */
 import { elementsOf, textOf, type XmlElement } from '../http/xml.js'
 import { aclOfObject, checkAdmin, PUBLIC_READ, wantsPublicRead } from './acl.js'
 import { bucketOf, ownerOf } from './bucket-operations.js'
@@ -64,7 +64,11 @@ async function putObjectAcl(request: S3Request): Promise<void> {
   sendEmpty(request, 200)
 }
 
-/** Reads the ACL from the header, or from the list of grants that s3cmd sends. @throws S3Error */
+/**
+ * Checks whether the requested ACL is public. The ACL comes from the `x-amz-acl` header, or from a
+ * list of grants in the body, as sent by s3cmd.
+ * @throws S3Error if the ACL is missing, ambiguous or unsupported
+ */
 async function isPublicIn(request: S3Request): Promise<boolean> {
   const body = await readXml(request, 'AccessControlPolicy')
   if ((headerOf(request, 'x-amz-acl') === undefined) === (body === undefined)) {
@@ -93,7 +97,7 @@ function isPublicList(request: S3Request, body: XmlElement): boolean {
 
 function sendAcl(request: S3Request, isPublic: boolean): void {
   const Owner = ownerOf(request)
-  // AWS has the type only as an attribute. The library of MinIO for Java needs it as an element.
+  // AWS sends the grantee type only as an attribute, but MinIO's Java SDK needs it as an element.
   const Grant = [
     ...(isPublic ? [{ Grantee: { URI: ALL_USERS, Type: 'Group' }, Permission: 'READ' }] : []),
     { Grantee: { ...Owner, Type: 'CanonicalUser' }, Permission: 'FULL_CONTROL' },

@@ -1,4 +1,7 @@
-/** The canned ACLs `private` and `public-read`, as a request asks for them. `unsupported.ts` refuses all others. */
+/**
+ * Handles requests for the canned ACLs `private` and `public-read`. All others are rejected in
+ * `unsupported.ts`.
+ */
 
 import type { ObjectDetails } from '../../drive/index.js'
 import { seesEverything } from '../access/principal.js'
@@ -7,26 +10,35 @@ import { headerOf, type S3Request } from './request.js'
 
 export const PUBLIC_READ = 'public-read'
 
-/** Whether the key may write to all buckets, and belongs to no user. Only the owner of a node can create such a key. */
+/**
+ * Checks whether the request's access key can write to all buckets and doesn't belong to a user.
+ * Only the owner of a node can create such a key.
+ */
 export function isAdmin({ call: { principal } }: S3Request): boolean {
   return principal.user === undefined && seesEverything(principal) && principal.verbs.has('write')
 }
 
-/** @throws S3Error */
+/**
+ * Requires an access key that passes {@link isAdmin}. `what` names the action in the error message,
+ * and `instead` is appended to it.
+ * @throws S3Error AccessDenied for any other key
+ */
 export function checkAdmin(request: S3Request, what: string, instead = ''): void {
   if (isAdmin(request)) return
   throw new S3Error('AccessDenied', `Only a key for all buckets can ${what}.${instead}`)
 }
 
+/** Checks whether the request asks for the canned ACL `public-read`. */
 export function wantsPublicRead(request: S3Request): boolean {
   return headerOf(request, 'x-amz-acl') === PUBLIC_READ
 }
 
 /**
- * The ACL that an object is to have. Apps send `public-read` with each upload. So it is accepted from any writer where the
- * policy makes the object public anyway. It isn't stored then, and ends with the policy.
+ * Returns the ACL to store with an object. Some apps send `public-read` with every upload, so it is
+ * accepted from any writer if the bucket policy makes the object public anyway. In that case the
+ * ACL is not stored, and the object stops being public when the policy is removed.
  *
- * @throws S3Error
+ * @throws S3Error if the access key is not allowed to make the object public
  */
 export async function aclOfObject(
   request: S3Request,

@@ -1,15 +1,20 @@
-/** The headers of S3 as programs mean them. */
+/** Normalises the headers of S3 requests to what the client intended. */
 import { createHash } from 'node:crypto'
 import type { HttpCall, HttpRequest } from '../http/http.js'
 import { invalidArgument } from './errors.js'
 
 const AMZ = /^x-amz-/i
-/** The headers that an address with signature version 2 can have as parameters. */
+/**
+ * Matches the headers that a presigned URL with Signature Version 2 can carry as query parameters.
+ */
 const HOISTED_IN_V2 = /^(x-amz-|content-(type|md5)$)/i
-/** These parameters of a presigned address belong to its signature. */
+/** Matches the query parameters of a presigned URL that are part of its signature. */
 const SIGNING = /^x-amz-(algorithm|credential|date|expires|signedheaders|signature)$/i
 
-/** Joins repeated headers with `,`, as the signature has them. Node.js does it with `, `. */
+/**
+ * Joins repeated `x-amz-` headers with `,`, which is the form that was signed. Node.js joins them
+ * with `, ` instead.
+ */
 export function joinRepeated({ headers, rawHeaders }: HttpRequest): void {
   if (2 * Object.keys(headers).length === rawHeaders.length) return
   const values = new Map<string, string[]>()
@@ -21,8 +26,9 @@ export function joinRepeated({ headers, rawHeaders }: HttpRequest): void {
 }
 
 /**
- * Adds the headers that a presigned address contains as parameters. Call it before anything else looks at the headers.
- * @throws S3Error
+ * Adds the headers that a presigned URL carries as query parameters. It must be called before
+ * anything else reads the headers.
+ * @throws S3Error if a parameter is not valid as a header
  */
 export function addPresigned({ request, query }: HttpCall): void {
   if (query.size === 0) return
@@ -34,8 +40,9 @@ export function addPresigned({ request, query }: HttpCall): void {
 }
 
 /**
- * Converts a parameter or a field of a form to a header as Node.js has it: one character for each byte of UTF-8.
- * @throws S3Error if no header can have this name and value
+ * Converts a query parameter or form field to a header value as Node.js represents it, with one
+ * character per UTF-8 byte.
+ * @throws S3Error if the name or value is not valid in a header
  */
 export function headerValueOf(name: string, text: string): string {
   const value = Buffer.from(text).toString('latin1')
@@ -43,7 +50,7 @@ export function headerValueOf(name: string, text: string): string {
   throw invalidArgument(name, text, `${name} has a character that a header can't have.`)
 }
 
-/** The checksums of no bytes, by their parameters. */
+/** The checksums of an empty body, as pairs of parameter name and base64 value. */
 const OF_NOTHING = Object.entries({
   crc32: Buffer.alloc(4),
   crc32c: Buffer.alloc(4),
@@ -53,8 +60,8 @@ const OF_NOTHING = Object.entries({
 }).map(([name, sum]) => [`x-amz-checksum-${name}`, sum.toString('base64')] as const)
 
 /**
- * The AWS SDK for JavaScript presigns an upload with the checksum of an empty body, because it doesn't have the real
- * one. Removes such a checksum from the headers.
+ * Removes a placeholder checksum from the headers of a presigned upload. The AWS SDK for JavaScript
+ * presigns uploads with the checksum of an empty body, because it doesn't know the real body.
  */
 export function dropPlaceholderChecksum({ request: { headers }, query }: HttpCall): void {
   if (query.size === 0) return

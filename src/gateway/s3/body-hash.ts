@@ -1,4 +1,7 @@
-/** Hashes a body. Large ones are hashed by a worker, because MD5 alone would keep the main thread busy at 700 MB/s. */
+/**
+ * Hashes request bodies. Large bodies are hashed in a worker thread, because MD5 alone would
+ * saturate the main thread at 700 MB/s.
+ */
 import { createHash } from 'node:crypto'
 import { copyBytes } from '../../base/index.js'
 import {
@@ -8,21 +11,29 @@ import {
   type StreamHash,
 } from '../../content/index.js'
 
-/** Bodies up to this size are hashed in this thread. */
+/**
+ * Size of the buffers passed to the workers. Bodies up to this size are hashed on the current
+ * thread.
+ */
 const SLAB_BYTES = 1024 * 1024
-/** For all bodies. A slab is taken only when its bytes have arrived, so slow clients keep none. */
+/**
+ * Buffer pool shared by all bodies. A slab is acquired only once its data has arrived, so slow
+ * clients don't hold any.
+ */
 const slabs = new SlabPool({ slabBytes: SLAB_BYTES, slabs: 8 })
 
 export type BodyHashes = Pick<HashPool, 'stream'>
 
-/** Computes several hashes of the same bytes. Call `close` at the end. */
+/** Computes several hashes of the same data. The caller must call `close` when done. */
 export class BodyHash {
   readonly #algorithms: readonly HashAlgorithm[]
   readonly #hashes: BodyHashes
   #streams: StreamHash[] | undefined
   #pieces: Uint8Array[] = []
   #bytes = 0
-  /** The last bytes that the workers have got. If earlier ones have failed, these fail too. */
+  /**
+   * The most recent update sent to the workers. It also rejects if an earlier update has failed.
+   */
   #sent: Promise<unknown> | undefined
 
   constructor(algorithms: readonly HashAlgorithm[], hashes: BodyHashes) {
@@ -30,14 +41,17 @@ export class BodyHash {
     this.#hashes = hashes
   }
 
-  /** Await it before the next call. The bytes must not change any more. */
+  /**
+   * Adds data to the hashes. The caller must await each call before the next, and must not modify
+   * the data afterwards.
+   */
   async update(piece: Uint8Array): Promise<void> {
     this.#pieces.push(piece)
     this.#bytes += piece.byteLength
     while (this.#bytes > SLAB_BYTES) await this.#send()
   }
 
-  /** Returns the hashes in the order of their algorithms. */
+  /** Returns the digests, in the same order as the algorithms. */
   async digests(): Promise<Buffer[]> {
     if (this.#streams === undefined) {
       return this.#algorithms.map((algorithm) => {
@@ -54,11 +68,12 @@ export class BodyHash {
     return digests.map((digest) => Buffer.from(digest))
   }
 
+  /** Releases the hash streams in the workers, if any were opened. */
   close(): void {
     for (const stream of this.#streams ?? []) stream.close()
   }
 
-  /** Gives the workers as many of the bytes as fit into a slab. */
+  /** Sends up to one slab of the buffered data to the workers. */
   async #send(): Promise<void> {
     const { buffer, release } = await slabs.acquire()
     const length = Math.min(this.#bytes, SLAB_BYTES)

@@ -1,4 +1,4 @@
-/** Creates, lists and removes buckets. */
+/** S3 operations that create, list and delete buckets. */
 import { DpsError } from '../../base/index.js'
 import { BUCKET_NAME, type Bucket } from '../../drive/index.js'
 import { canSee, writeScopeOf } from '../access/principal.js'
@@ -11,12 +11,18 @@ import { BUCKET_TAGS, tagsOfXml } from './tags.js'
 
 const BUCKETS_MAX = 10_000
 
-/** Buckets have no owners here. Each access key appears as the owner of what it sees. */
+/**
+ * Returns the owner to report in responses. Buckets have no real owners here, so each access key
+ * appears as the owner of everything it can see.
+ */
 export function ownerOf({ signing }: S3Request): { ID: string; DisplayName: string } {
   return { ID: signing.claim.accessKeyId, DisplayName: 'dps-node' }
 }
 
-/** @throws S3Error if the client expects another owner than {@link ownerOf} returns */
+/**
+ * Checks the request's expected-bucket-owner headers.
+ * @throws S3Error if the client expects a different owner than {@link ownerOf} returns
+ */
 export function checkOwner(request: S3Request): void {
   for (const name of ['x-amz-expected-bucket-owner', 'x-amz-source-expected-bucket-owner']) {
     const expected = headerOf(request, name)
@@ -26,8 +32,10 @@ export function checkOwner(request: S3Request): void {
 }
 
 /**
- * @param options.isPut the commit checks the bucket again, so the quorum is asked only if this node doesn't know it
- * @throws S3Error if there is no such bucket
+ * Looks up the bucket that the request addresses.
+ * @param options.isPut accepts a stale read, because the commit checks the bucket again. The quorum
+ *   is consulted only if this node doesn't know the bucket
+ * @throws S3Error if the bucket doesn't exist or the caller may not see it
  */
 export async function bucketOf(
   { buckets, bucket, call }: S3Request,
@@ -41,6 +49,7 @@ export async function bucketOf(
   return found
 }
 
+/** Implements ListBuckets, which returns one page of the buckets that the caller can see. */
 export async function listBuckets(request: S3Request): Promise<void> {
   const { buckets, call, http } = request
   const [prefix = '', after = '', region = '', max = ''] = [
@@ -72,14 +81,19 @@ export async function listBuckets(request: S3Request): Promise<void> {
   })
 }
 
+/**
+ * Implements CreateBucket, including the tags, public ACL and Object Lock that the request asks
+ * for.
+ */
 export async function createBucket(request: S3Request): Promise<void> {
   const { buckets, bucket, call, http } = request
   if (!BUCKET_NAME.test(bucket)) throw new S3Error('InvalidBucketName')
-  // rclone creates the bucket before each upload, even with a key that may change only a folder in it.
+  // rclone tries to create the bucket before every upload, even with a key that can only write to
+  // one folder in it.
   if (!writeScopeOf(call.principal).hasTree(`/${bucket}`) && (await isVisible(request)))
     throw new S3Error('BucketAlreadyOwnedByYou')
   call.usePaths([`/${bucket}`], { isRecursive: true })
-  // A cluster has no region, so `LocationConstraint` may name any.
+  // A cluster has no region, so any `LocationConstraint` is accepted.
   const configuration = await readXml(request, 'CreateBucketConfiguration')
   const [list] = elementsOf(configuration ?? {}, 'Tags')
   const tags = list && [...tagsOfXml(list, BUCKET_TAGS)]
@@ -107,7 +121,7 @@ export async function createBucket(request: S3Request): Promise<void> {
   sendEmpty(request, 200)
 }
 
-/** Returns whether the bucket exists, and the caller may know that. */
+/** Checks whether the bucket exists and is visible to the caller. */
 async function isVisible(request: S3Request): Promise<boolean> {
   try {
     await bucketOf(request)
@@ -118,12 +132,14 @@ async function isVisible(request: S3Request): Promise<boolean> {
   }
 }
 
+/** Implements HeadBucket, which confirms that the bucket exists and reports its region. */
 export async function headBucket(request: S3Request): Promise<void> {
   await bucketOf(request)
   request.http.response.setHeader('x-amz-bucket-region', REGION)
   sendEmpty(request, 200)
 }
 
+/** Implements DeleteBucket. The bucket must be empty, including all object versions. */
 export async function deleteBucket(request: S3Request): Promise<void> {
   await bucketOf(request)
   const { buckets, bucket, call } = request
@@ -140,7 +156,10 @@ export async function deleteBucket(request: S3Request): Promise<void> {
   sendEmpty(request, 204)
 }
 
-/** The region `us-east-1` is sent as an empty one. */
+/**
+ * Implements GetBucketLocation. The response is empty, which is how S3 represents the region
+ * `us-east-1`.
+ */
 export async function getBucketLocation(request: S3Request): Promise<void> {
   await bucketOf(request)
   sendXml(request, 'LocationConstraint', {})

@@ -1,4 +1,4 @@
-/** The tags of buckets. */
+/** S3 operations that get, set and delete the tags of a bucket. */
 import { bucketOf } from './bucket-operations.js'
 import { S3Error } from './errors.js'
 import { readXml, type S3Operation, type S3Request, sendEmpty, sendXml } from './request.js'

@@ -1,4 +1,4 @@
-/** The checksums that S3 programs may send with an object. */
+/** The checksums that S3 clients can send with an object. */
 import { createHash } from 'node:crypto'
 import { createCRC64, createXXHash3, createXXHash64, createXXHash128 } from 'hash-wasm'
 import { crc32, crc32c } from '../../base/index.js'
@@ -24,15 +24,16 @@ export const CHECKSUM_HEADER = /^x-amz-checksum-(?!algorithm$|type$|mode$)(.+)$/
 
 export interface Checksum {
   update(bytes: Uint8Array): void
-  /** In base64. Call it once. */
+  /** Returns the checksum in base64. It must be called only once. */
   end(): string
 }
 
+/** Checks whether `name` is the lower-case name of a supported checksum algorithm. */
 export function isChecksum(name: string): name is ChecksumName {
   return CHECKSUMS.includes(name as ChecksumName)
 }
 
-/** The polynomial of CRC-64/NVME, with the bits in reverse order. */
+/** The CRC-64/NVME polynomial in bit-reversed form. */
 const NVME = '9a6c9329ac4bc9b5'
 const IN_WASM = {
   crc64nvme: () => createCRC64(NVME),
@@ -41,6 +42,7 @@ const IN_WASM = {
   xxhash128: createXXHash128,
 }
 
+/** Creates an incremental checksum for the given algorithm. */
 export async function checksumOf(name: ChecksumName): Promise<Checksum> {
   if (name in IN_WASM) {
     const hash = await IN_WASM[name as keyof typeof IN_WASM]()
@@ -67,7 +69,7 @@ export async function checksumOf(name: ChecksumName): Promise<Checksum> {
   }
 }
 
-/** The elements with which answers show a checksum. */
+/** Returns the XML elements that represent a checksum in a response. */
 export function checksumFields(checksum: ObjectDetails['checksum']): XmlFields {
   if (checksum === undefined) return {}
   return {
@@ -76,14 +78,20 @@ export function checksumFields(checksum: ObjectDetails['checksum']): XmlFields {
   }
 }
 
-/** Listings name the algorithm, and not the value. */
+/**
+ * Returns the XML elements for a checksum in a listing, which includes the algorithm and type but
+ * not the value.
+ */
 export function listedChecksum(checksum: ObjectDetails['checksum']): XmlFields {
   if (checksum === undefined) return {}
   const { ChecksumType } = checksumFields(checksum)
   return { ChecksumAlgorithm: checksum.algorithm.toUpperCase(), ChecksumType }
 }
 
-/** The algorithm that a request names. @throws S3Error */
+/**
+ * Parses the name of a checksum algorithm, ignoring case.
+ * @throws S3Error if the algorithm is not supported
+ */
 export function checksumNamed(name: string | undefined): ChecksumName | undefined {
   const algorithm = name?.toLowerCase()
   if (algorithm === undefined || isChecksum(algorithm)) return algorithm
@@ -94,18 +102,21 @@ export function checksumNamed(name: string | undefined): ChecksumName | undefine
   )
 }
 
-/** Whether the text can be such a checksum in base64. */
+/** Checks whether the text is valid base64 for a checksum of the given algorithm. */
 export function isWellFormed(algorithm: ChecksumName, text: string): boolean {
   const bytes = Buffer.from(text, 'base64')
   return bytes.length === CHECKSUM_BYTES[algorithm] && bytes.toString('base64') === text
 }
 
-/** The headers of a request that contain a checksum. */
+/** Returns the names of the request headers that contain a checksum. */
 export function checksumHeadersIn(headers: object): string[] {
   return Object.keys(headers).filter((name) => CHECKSUM_HEADER.test(name))
 }
 
-/** The algorithm of the only one of these headers. @throws S3Error */
+/**
+ * Returns the algorithm of the only checksum header in the list, or undefined if the list is empty.
+ * @throws S3Error if there is more than one header, or its algorithm is unknown
+ */
 export function algorithmOfHeaders([header, second]: readonly string[]): ChecksumName | undefined {
   if (second !== undefined) {
     throw new S3Error(
@@ -122,6 +133,7 @@ export function algorithmOfHeaders([header, second]: readonly string[]): Checksu
   )
 }
 
+/** Creates the BadDigest error for a checksum mismatch. */
 export function wrongChecksum(algorithm: string): S3Error {
   const name = algorithm.toUpperCase()
   return new S3Error(

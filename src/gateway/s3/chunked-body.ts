@@ -1,28 +1,35 @@
 /**
- * Reads the encoding `aws-chunked`: each chunk has its size and perhaps a signature, and a header may follow the last
- * one.
+ * Decodes the `aws-chunked` encoding. Each chunk is preceded by its size and an optional signature,
+ * and the last chunk may be followed by a trailing header.
  */
 import { createHash, type Hash } from 'node:crypto'
 import { errorWith, S3Error } from './errors.js'
 import { type Claim, hmac, isEqual } from './signature.js'
 
-/** What is needed to check the signatures of the chunks. */
+/** The information needed to verify chunk signatures. */
 export interface ChunkSigning {
   claim: Pick<Claim, 'time' | 'scope' | 'signature'>
   signingKey: Uint8Array
 }
 
 const EMPTY_SHA256 = createHash('sha256').digest('hex')
-/** Longest line between chunks: a size, a signature, or a header. */
+/**
+ * Maximum length of a line between chunks, which holds a size, a signature or a trailing header.
+ */
 const LINE_BYTES_MAX = 4096
 /**
- * Of all signed chunks but the last one, because each costs two hashes and a signature. Unlike at AWS, unsigned chunks
- * may be smaller: the SDK for JavaScript sends each piece of a stream as it comes.
+ * Minimum size of every signed chunk except the last, because each chunk costs two hashes and a
+ * signature. Unlike on AWS, unsigned chunks may be smaller, since the SDK for JavaScript sends each
+ * piece of a stream as it arrives.
  */
 const CHUNK_BYTES_MIN = 8192
 
+/**
+ * Iterates over the decoded data of an `aws-chunked` body, and verifies the chunk signatures if the
+ * body is signed.
+ */
 export class ChunkedBody implements AsyncIterable<Uint8Array> {
-  /** The header after the last chunk. Set when the body has ended. */
+  /** The trailing header, if there is one. It is set once the body has been read completely. */
   trailer: { name: string; value: string } | undefined
   readonly #pieces: AsyncIterator<Uint8Array>
   readonly #signing: ChunkSigning | undefined
@@ -36,8 +43,10 @@ export class ChunkedBody implements AsyncIterable<Uint8Array> {
   }
 
   /**
-   * Small chunks are joined, because readers keep an object for each piece.
-   * @throws S3Error for a chunk with a wrong signature. Its bytes may have been passed on by then
+   * Yields the decoded data. Small chunks are coalesced, because consumers keep an object for each
+   * piece.
+   * @throws S3Error if a chunk has an invalid signature. That chunk's data may already have been
+   *   yielded
    */
   async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array> {
     let held: Uint8Array[] = []
@@ -97,7 +106,7 @@ export class ChunkedBody implements AsyncIterable<Uint8Array> {
     const [, name, value] = /^([^:\r]*):([^\r]*)\r?\n$/.exec(line) ?? []
     if (name === undefined || value === undefined) throw incomplete()
     this.trailer = { name: name.trim().toLowerCase(), value: value.trim() }
-    // The library of MinIO ends the header with `\n`, and sends `\r\n` after it.
+    // MinIO's SDK terminates the header with `\n` and then sends an additional `\r\n`.
     const hasLineEnd = line.endsWith('\r\n')
     if (this.#signing !== undefined) {
       let next = await this.#line()
@@ -113,7 +122,7 @@ export class ChunkedBody implements AsyncIterable<Uint8Array> {
       throw last.includes(':') ? new S3Error('MalformedTrailerError') : incomplete()
   }
 
-  /** Returns at most `bytesMax` bytes. */
+  /** Consumes and returns up to `bytesMax` bytes of the input. */
   async #take(bytesMax: number): Promise<Uint8Array> {
     if (this.#rest.byteLength === 0 && !(await this.#more())) throw incomplete()
     const piece = this.#rest.subarray(0, bytesMax)
@@ -131,7 +140,7 @@ export class ChunkedBody implements AsyncIterable<Uint8Array> {
     }
   }
 
-  /** Returns the next line with its end. */
+  /** Consumes and returns the next line, including its line ending. */
   async #line(): Promise<string> {
     for (;;) {
       const end = this.#rest.indexOf(10)

@@ -1,4 +1,7 @@
-/** Reads what a request says about its signature of version 4. The texts of the errors are those of AWS. Pure. */
+/**
+ * Parses the Signature Version 4 fields of a request, without verifying them. The error messages
+ * match those of AWS. All functions are pure.
+ */
 import { splitOnce } from '../http/split-once.js'
 import { invalidArgument, S3Error } from './errors.js'
 import { ALGORITHM, type Claim, type SignedRequest, TIME, UNSIGNED } from './signature.js'
@@ -6,7 +9,11 @@ import { ALGORITHM, type Claim, type SignedRequest, TIME, UNSIGNED } from './sig
 const EXPIRES_SECONDS_MAX = 7 * 24 * 3600
 const QUERY_FIELDS = ['Algorithm', 'Credential', 'Signature', 'Date', 'SignedHeaders', 'Expires']
 
-/** @throws S3Error if the request isn't signed, or its signature is malformed */
+/**
+ * Extracts the signature fields from the `Authorization` header or, if there is none, from the
+ * query string.
+ * @throws S3Error if the request isn't signed, or its signature is malformed
+ */
 export function claimOf(request: SignedRequest): Claim {
   const { authorization } = request.headers
   if (typeof authorization === 'string') return headerClaim(request, authorization)
@@ -102,7 +109,10 @@ function expiresMsOf(seconds: string): number {
   )
 }
 
-/** Accepts every region, also an empty one, because a cluster has none, and programs have different defaults. */
+/**
+ * Splits a credential into the access key ID and the scope. Any region is accepted, even an empty
+ * one, because a cluster has no region and clients have different defaults.
+ */
 export function parseCredential(
   credential: string,
   malformed: (why: string) => S3Error,
@@ -132,7 +142,10 @@ function namesOf(signedHeaders: string): string[] {
   return signedHeaders.toLowerCase().split(';')
 }
 
-/** Accepts the format of AWS and that of the header `date`. */
+/**
+ * Converts a request time to the AWS format, `yyyyMMddTHHmmssZ`. Accepts that format and the format
+ * of the `Date` header.
+ */
 export function timeOf(text: string): string {
   if (TIME.test(text)) return text
   const parsed = Date.parse(text)

@@ -1,4 +1,7 @@
-/** Ends an upload in parts: compares the list of the client with the stored parts, and creates the object. */
+/**
+ * Completes a multipart upload: validates the client's list of parts against the stored parts, and
+ * creates the object.
+ */
 
 import type { ObjectDetails, UploadedPart } from '../../drive/index.js'
 import { elementsOf, textOf, type XmlElement } from '../http/xml.js'
@@ -17,18 +20,22 @@ import { checksumOfParts } from './part-checksums.js'
 import { headerOf, locationOf, readXml, type S3Request, sendXml } from './request.js'
 import { nameVersion, sendVersion } from './version-operations.js'
 
-/** All parts but the last one must have this size. */
+/** Minimum size, in bytes, of every part except the last. */
 const PART_BYTES_MIN = 5 * 1024 * 1024
-/** A checksum of the checksums of the parts may end with their number. */
+/** Matches the optional suffix of a composite checksum, which gives the number of parts. */
 const PART_COUNT = /-\d+$/
 
+/**
+ * Implements CompleteMultipartUpload. It is idempotent: a retry succeeds as long as the object that
+ * the upload created is still current.
+ */
 export async function completeMultipartUpload(request: S3Request): Promise<void> {
   const { bucket, key } = request
   const expected = takeChecksum(request)
   const wanted = await readXml(request, 'CompleteMultipartUpload')
   if (wanted === undefined || wanted.Part === undefined) throw new S3Error('MalformedXML')
   const { etag, checksum } = await complete(request, wanted, expected).catch(async (error) => {
-    // Programs repeat the request when they got no answer.
+    // Clients retry the request if they didn't receive a response.
     const made = await completedBefore(request)
     if (made === undefined) throw error
     return made
@@ -47,7 +54,10 @@ interface ExpectedChecksum {
   value: string
 }
 
-/** The header has the checksum of the object here, not that of the body. So it is removed. */
+/**
+ * Returns the checksum that the client expects for the whole object, and removes its header so that
+ * it isn't checked against the request body.
+ */
 function takeChecksum({ http }: S3Request): ExpectedChecksum | undefined {
   const { headers } = http.request
   const algorithm = algorithmOfHeaders(checksumHeadersIn(headers))
@@ -84,7 +94,10 @@ async function complete(
   return { etag, checksum }
 }
 
-/** @throws S3Error if the client names another type of checksum than at the start of the upload */
+/**
+ * Checks that the checksum type is the same as when the upload was created.
+ * @throws S3Error if the client specifies a different type
+ */
 function checkType(request: S3Request, chosen: ObjectDetails['checksum']): void {
   const type = checksumTypeOf(request)
   const before = chosen && checksumFields(chosen).ChecksumType
@@ -95,7 +108,10 @@ function checkType(request: S3Request, chosen: ObjectDetails['checksum']): void 
   )
 }
 
-/** @throws S3Error unless the parts have as many bytes as the client expects */
+/**
+ * Checks the total size of the parts against `x-amz-mp-object-size`, if that header is present.
+ * @throws S3Error if the sizes differ
+ */
 function checkSize(request: S3Request, parts: readonly UploadedPart[]): void {
   const expected = headerOf(request, 'x-amz-mp-object-size')
   const sizeBytes = parts.reduce((sum, part) => sum + part.sizeBytes, 0)
@@ -108,7 +124,10 @@ function checkSize(request: S3Request, parts: readonly UploadedPart[]): void {
   )
 }
 
-/** @throws S3Error unless this is the checksum of the object */
+/**
+ * Checks the object's checksum against the one that the client expects.
+ * @throws S3Error if they differ, or if the object has no checksum with that algorithm
+ */
 function checkWhole(expected: ExpectedChecksum, checksum: ObjectDetails['checksum']): void {
   const name = expected.algorithm.toUpperCase()
   if (checksum?.algorithm !== expected.algorithm) {
@@ -121,7 +140,7 @@ function checkWhole(expected: ExpectedChecksum, checksum: ObjectDetails['checksu
   if (!accepted.includes(expected.value)) throw wrongChecksum(name)
 }
 
-/** Returns the details of the object if this upload has completed it already. */
+/** Returns the object's details if it was created by an earlier completion of this upload. */
 async function completedBefore(request: S3Request): Promise<Sums | undefined> {
   const { buckets, bucket, key, call, http } = request
   const object = await buckets.object(bucket, key, call.options)
@@ -131,7 +150,8 @@ async function completedBefore(request: S3Request): Promise<Sums | undefined> {
 }
 
 /**
- * @param chosen the checksum that was chosen at the start of the upload
+ * Resolves the client's list of parts to the stored parts.
+ * @param chosen the checksum that was chosen when the upload was created
  * @throws S3Error if a part is missing, was replaced or is too small
  */
 function partsIn(
@@ -145,7 +165,7 @@ function partsIn(
   }
   let next = 0
   return elements.map((element, at) => {
-    // Both lists are in the order of the numbers.
+    // Both lists are sorted by part number.
     while (next < stored.length && stored[next]!.number < numbers[at]!) next++
     const part = stored[next]
     const etag = textOf(element, 'ETag')
@@ -170,7 +190,10 @@ function numberOf(element: XmlElement): number {
   return number
 }
 
-/** @throws S3Error if the client expects another checksum than the one of the uploaded part */
+/**
+ * Checks the checksum that the client lists for a part.
+ * @throws S3Error if it differs from the uploaded part's checksum, or is required but missing
+ */
 function checkChecksum(
   element: XmlElement,
   { number, details: { checksum } }: UploadedPart,

@@ -1,4 +1,7 @@
-/** Which web pages may use the objects of a bucket, as its owner has set it (CORS). */
+/**
+ * CORS for buckets: the rules with which a bucket's owner controls which web pages may access its
+ * objects.
+ */
 import { DpsError } from '../../base/index.js'
 import type { BucketSettings } from '../../drive/index.js'
 import { elementsOf, textOf, textsOf, type XmlElement } from '../http/xml.js'
@@ -10,11 +13,14 @@ type Rule = NonNullable<BucketSettings['cors']>[number]
 
 const RULES_MAX = 100
 const METHODS = ['GET', 'PUT', 'POST', 'DELETE', 'HEAD']
-/** A `*` in it is a wildcard. */
+/** Matches a valid header name in a CORS rule, where `*` is a wildcard. */
 const HEADER = /^[\w!#$%&'*+.^`|~-]+$/
 const NOT_ALLOWED =
   "CORSResponse: This CORS request is not allowed. This is usually because the evalution of Origin, request method / Access-Control-Request-Method or Access-Control-Request-Headers are not whitelisted by the resource's CORS spec."
 
+/**
+ * Implements PutBucketCors, which validates the rules and replaces the bucket's CORS configuration.
+ */
 export async function putBucketCors(request: S3Request): Promise<void> {
   const { buckets, bucket, call } = request
   const body = await readXml(request, 'CORSConfiguration')
@@ -56,6 +62,7 @@ function ruleIn(element: XmlElement): Rule {
   return { ...(id && { id }), origins, methods, headers, exposed, ...maxAgeSeconds }
 }
 
+/** Implements GetBucketCors. It fails with NoSuchCORSConfiguration if the bucket has no rules. */
 export async function getBucketCors(request: S3Request): Promise<void> {
   const { buckets, bucket, call } = request
   await bucketOf(request)
@@ -72,6 +79,7 @@ export async function getBucketCors(request: S3Request): Promise<void> {
   sendXml(request, 'CORSConfiguration', { CORSRule })
 }
 
+/** Implements DeleteBucketCors, which removes all CORS rules from the bucket. */
 export async function deleteBucketCors(request: S3Request): Promise<void> {
   const { buckets, bucket, call } = request
   await bucketOf(request)
@@ -79,7 +87,7 @@ export async function deleteBucketCors(request: S3Request): Promise<void> {
   sendEmpty(request, 204)
 }
 
-/** Answers a browser that asks whether a web page may send a request. */
+/** Handles a CORS preflight request by checking it against the bucket's rules. */
 export async function preflight(request: S3Request): Promise<void> {
   const { buckets, bucket, call } = request
   if (!headerOf(request, 'origin')) {
@@ -91,7 +99,8 @@ export async function preflight(request: S3Request): Promise<void> {
   }
   const headers = wantedHeaders(request)
   if (!(await allowOrigin(request, method, headers))) {
-    // Anybody may ask, so a missing bucket gets the same answer as one without rules.
+    // Preflight requests are unauthenticated, so a missing bucket gets the same response as a
+    // bucket without rules.
     const { cors } = await buckets.settings(bucket, call.options).catch(noSettings)
     throw new S3Error('AccessForbidden', cors && NOT_ALLOWED)
   }
@@ -100,7 +109,10 @@ export async function preflight(request: S3Request): Promise<void> {
   sendEmpty(request, 200)
 }
 
-/** The headers that a web page wants to send, in lower case. @throws S3Error */
+/**
+ * Returns the lower-case header names from `Access-Control-Request-Headers`.
+ * @throws S3Error if a name contains an invalid character
+ */
 function wantedHeaders(request: S3Request): string[] {
   const bytes = Buffer.from(headerOf(request, 'access-control-request-headers') ?? '', 'latin1')
   const names = bytes
@@ -116,8 +128,9 @@ function wantedHeaders(request: S3Request): string[] {
 }
 
 /**
- * Lets the web page that has sent a request read the answer, if the settings of the bucket allow it.
- * @param headers that the page wants to send
+ * Sets the CORS response headers if one of the bucket's rules matches the request. Returns whether
+ * a rule matched.
+ * @param headers the names of the headers that the page wants to send
  */
 export async function allowOrigin(
   request: Pick<S3Request, 'buckets' | 'bucket' | 'call' | 'http'>,
@@ -144,7 +157,7 @@ export async function allowOrigin(
     'vary',
     'Origin, Access-Control-Request-Headers, Access-Control-Request-Method',
   )
-  // A page can't upload in parts without it.
+  // Always expose the ETag, because a page can't complete a multipart upload without it.
   const hasEtag = rule.exposed.some((name) => name.toLowerCase() === 'etag')
   response.setHeader(
     'access-control-expose-headers',
@@ -156,13 +169,16 @@ export async function allowOrigin(
   return true
 }
 
-/** A missing bucket is reported by the operation itself. */
+/**
+ * Treats a missing bucket as one without settings. The operation itself reports that the bucket is
+ * missing.
+ */
 function noSettings(error: unknown): BucketSettings {
   if (error instanceof DpsError && error.code === 'NOT_FOUND') return {}
   throw error
 }
 
-/** @param pattern may contain one `*` */
+/** Checks whether `text` matches `pattern`, which may contain one `*` wildcard. */
 function matches(pattern: string, text: string): boolean {
   const [start = '', end] = pattern.split('*')
   if (end === undefined) return pattern === text

@@ -1,4 +1,4 @@
-/** Removes many objects at once, and reads and changes their tags. */
+/** S3 operations for bulk deletion, object tags and object attributes. */
 import { setMaxListeners } from 'node:events'
 import { toDpsError } from '../../base/index.js'
 import { pathOfObject } from '../../drive/index.js'
@@ -18,14 +18,18 @@ import { taggingOf, tagsOfTagging } from './tags.js'
 import { removeVersion } from './version-operations.js'
 
 const KEYS_MAX = 1000
-/** Number of objects that are removed at the same time. */
+/** Maximum number of objects that are deleted concurrently. */
 const AT_ONCE = 32
 const OBJECT_FIELDS = ['Key', 'VersionId', 'ETag', 'Size', 'LastModifiedTime']
 
+/**
+ * Implements DeleteObjects, which deletes up to 1,000 objects and reports the result for each one.
+ */
 export async function deleteObjects(request: S3Request): Promise<void> {
   const { buckets, call, bucket, publicCalls } = request
   if (isAnonymous(call.principal)) {
-    // Otherwise anybody could make any node parse large bodies.
+    // Reject the request before reading its body. Otherwise anyone could make any node parse large
+    // bodies.
     const { grants } = (await buckets.public.rights(bucket, call.options)).access.policy
     if (patternsOf(grants, 'DeleteObject').length === 0) throw new S3Error('AccessDenied')
   }
@@ -40,10 +44,11 @@ export async function deleteObjects(request: S3Request): Promise<void> {
     paths: named.map((key) => pathOfObject(bucket, key)),
   })
   await bucketOf(request)
-  // Each removal listens to it.
+  // Every deletion adds a listener to the signal.
   setMaxListeners(0, call.options.signal)
   const results: XmlFields[] = []
-  // The versions of one key are removed one after the other, because each removal changes which one is the latest.
+  // Versions of the same key are deleted sequentially, because each deletion can change which
+  // version is the latest.
   const byKey = new Map<string, XmlElement[]>()
   for (const object of objects) {
     const key = textOf(object, 'Key') ?? ''
@@ -60,7 +65,7 @@ export async function deleteObjects(request: S3Request): Promise<void> {
     const some = keys.slice(at, at + AT_ONCE)
     results.push(...(await Promise.all(some.map(deleteAll))).flat())
   }
-  // A folder can only be removed after all that is in it.
+  // A folder can only be deleted after everything in it.
   const folders = [...byKey].filter(isFolder).sort(([a], [b]) => b.length - a.length)
   for (const [, versions] of folders) results.push(...(await deleteAll(versions)))
   const isQuiet = textOf(body, 'Quiet') === 'true'
@@ -70,7 +75,10 @@ export async function deleteObjects(request: S3Request): Promise<void> {
   })
 }
 
-/** Returns the element of the answer for one object. */
+/**
+ * Deletes one object, and returns its element for the response, which describes either the deletion
+ * or the error.
+ */
 async function deleteOne(request: S3Request, object: XmlElement) {
   const Key = textOf(object, 'Key') ?? ''
   const id = textOf(object, 'VersionId')
@@ -99,16 +107,19 @@ async function deleteOne(request: S3Request, object: XmlElement) {
   }
 }
 
+/** Implements GetObjectTagging, which returns the tags of an object or one of its versions. */
 export async function getObjectTagging(request: S3Request): Promise<void> {
   const { details } = await namedObject(request)
   sendXml(request, 'Tagging', taggingOf(details.tags))
 }
 
+/** Implements PutObjectTagging, which replaces all tags of an object or one of its versions. */
 export async function putObjectTagging(request: S3Request): Promise<void> {
   await setTags(request, tagsOfTagging(await readXml(request, 'Tagging')))
   sendEmpty(request, 200)
 }
 
+/** Implements DeleteObjectTagging, which removes all tags from an object or one of its versions. */
 export async function deleteObjectTagging(request: S3Request): Promise<void> {
   await setTags(request, new Map())
   sendEmpty(request, 204)
@@ -124,6 +135,9 @@ async function setTags(request: S3Request, tags: ReadonlyMap<string, string>): P
 
 const ATTRIBUTES = ['ETag', 'Checksum', 'ObjectParts', 'StorageClass', 'ObjectSize']
 
+/**
+ * Implements GetObjectAttributes, which returns the attributes listed in `x-amz-object-attributes`.
+ */
 export async function getObjectAttributes(request: S3Request): Promise<void> {
   await bucketOf(request)
   const names = headerOf(request, 'x-amz-object-attributes')
@@ -151,7 +165,10 @@ export async function getObjectAttributes(request: S3Request): Promise<void> {
   sendXml(request, 'GetObjectAttributesResponse', Object.fromEntries(shown))
 }
 
-/** Undefined for an object that was stored with one request. */
+/**
+ * Returns the requested page of an object's parts, or undefined if the object was not created by a
+ * multipart upload.
+ */
 function pageOfParts(request: S3Request, parts: readonly ObjectPart[]): XmlFields | undefined {
   if (parts.length === 0) return undefined
   const limit = maxOf(headerOf(request, 'x-amz-max-parts') ?? null)

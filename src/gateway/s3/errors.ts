@@ -1,12 +1,15 @@
-/** The errors of S3, and how they are sent. */
+/** S3 error codes and error responses. */
 import { DpsError, ERROR_CODES, type ErrorCode } from '../../base/index.js'
 import { REQUEST_ID_HEADER } from '../../contract/index.js'
 import { type HttpCall, httpStatusOf, sendBytes } from '../http/http.js'
 import { element, XML_HEAD, type XmlFields } from '../http/xml.js'
 
-/** Errors that S3 tells apart and the table of all errors doesn't. Programs compare the codes, some also the texts. */
+/**
+ * S3 errors that are more specific than our general error codes, each with its general code, HTTP
+ * status and default message. Clients compare the codes, and some also compare the messages.
+ */
 const ERRORS = {
-  /** The tests of versitygw expect the status as the code of this error. */
+  /** The versitygw test suite expects the HTTP status as the code of this error. */
   '400': ['INVALID_ARGUMENT', 400, 'Bad Request'],
   AccessDenied: ['PERMISSION_DENIED', 403, 'Access Denied.'],
   AccessForbidden: ['PERMISSION_DENIED', 403, 'CORSResponse: CORS is not enabled for this bucket.'],
@@ -185,13 +188,14 @@ const ERRORS = {
 
 export type S3ErrorCode = keyof typeof ERRORS
 
+/** An error with a specific S3 error code and HTTP status. */
 export class S3Error extends DpsError {
   readonly s3Code: S3ErrorCode
   readonly status: number
-  /** Further elements of the answer, for example the value that was refused. */
+  /** Additional XML elements for the error response, such as the rejected value. */
   readonly fields: XmlFields
 
-  /** @param message @default the text of AWS */
+  /** Creates an error with the given S3 code. `message` defaults to the text that AWS uses. */
   constructor(
     s3Code: S3ErrorCode,
     message: string = ERRORS[s3Code][2],
@@ -204,48 +208,57 @@ export class S3Error extends DpsError {
   }
 }
 
-/** An error with the text of AWS, and with further elements. */
+/** Creates an error with AWS's default message and additional XML elements. */
 export function errorWith(code: S3ErrorCode, fields: XmlFields): S3Error {
   return new S3Error(code, undefined, { fields })
 }
 
-/** @param name of the header, parameter or field */
+/**
+ * Creates an InvalidArgument error that reports the rejected value.
+ * @param name the name of the header, parameter or form field
+ */
 export function invalidArgument(name: string, value: string, message: string): S3Error {
   const fields = { ArgumentName: name, ArgumentValue: value }
   return new S3Error('InvalidArgument', message, { fields })
 }
 
+/** Creates the InvalidRequest error for a header with an invalid value. */
 export function invalidHeader(name: string): S3Error {
   return new S3Error('InvalidRequest', `Value for ${name} header is invalid.`)
 }
 
+/** Returns the S3 error code for any error. A full disk is reported as `InsufficientStorage`. */
 export function s3CodeOf(error: DpsError): string {
   if (error instanceof S3Error) return error.s3Code
   return error.reason === 'DISK_FULL' ? 'InsufficientStorage' : ERROR_CODES[error.code].s3
 }
 
-/** A read may fail after these were set for the object. SDKs would check or decode the error with them. */
+/**
+ * Matches headers that describe an object. A read can fail after they have been set, and SDKs would
+ * then use them to verify or decode the error body.
+ */
 const OBJECT_HEADERS = /^(x-amz-(checksum|meta)-|content-(encoding|language)$|expires$)/
 
+/** Sends an error as an S3 XML error response. */
 export function sendS3Error(http: HttpCall, error: DpsError): void {
   const { request, response, path } = http
   const code = s3CodeOf(error)
-  // S3 has no status 401.
+  // S3 never uses status 401.
   const general = error.code === 'UNAUTHENTICATED' ? 'PERMISSION_DENIED' : error.code
   const status = error instanceof S3Error ? error.status : httpStatusOf({ ...error, code: general })
   for (const name of response.getHeaderNames()) {
     if (OBJECT_HEADERS.test(name)) response.removeHeader(name)
   }
-  // The body of an answer to HEAD is empty.
+  // The response to a HEAD request has no body.
   if (request.method !== 'HEAD') response.setHeader('x-amz-error-code', code)
   const RequestId = `${response.getHeader(REQUEST_ID_HEADER) ?? ''}`
-  // Programs show this one with the error, so it can be found in the log.
+  // Clients display this ID with the error, so that the request can be found in the log.
   response.setHeader('x-amz-request-id', RequestId)
   const text = element('Error', {
     Code: code,
     Message: error.hint === undefined ? error.message : `${error.message}: ${error.hint}`,
     ...(error instanceof S3Error && error.fields),
-    // Not of S3, which has no code for a full store.
+    // This element is our own extension, because S3 has no error code for full storage.
     ...(error.reason && { Reason: error.reason }),
     Resource: decodeLeniently(path),
     RequestId,

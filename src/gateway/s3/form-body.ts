@@ -1,24 +1,30 @@
-/** Reads a form that a browser sends (`multipart/form-data`): its fields, and then the bytes of its file. */
+/**
+ * Parses a `multipart/form-data` body sent by a browser: first the form fields, then the data of
+ * the file.
+ */
 import { setImmediate } from 'node:timers/promises'
 import type { BusboyInstance } from '@fastify/busboy'
 import { S3Error } from './errors.js'
 
-/** All fields before the file together. */
+/** Maximum total size, in bytes, of the fields before the file. */
 const FIELDS_BYTES_MAX = 64 * 1024
 const FIELDS_MAX = 100
-/** More bytes than this that belong to no file are not read. */
+/** Maximum number of bytes outside the file data that are read, both before and after the file. */
 const OTHER_BYTES_MAX = 2 * FIELDS_BYTES_MAX
 
 export interface FormStart {
-  /** The fields before the file, by their names in lower case. */
+  /** The fields that precede the file, keyed by lower-case name. */
   fields: ReadonlyMap<string, string>
-  /** The name that the file has on the machine of the client. */
+  /** The name of the file on the client's machine. */
   fileName: string
-  /** Throws S3Error if the form ends within the file. */
+  /** The file data. Iterating throws an S3Error if the form ends in the middle of the file. */
   file: AsyncIterable<Uint8Array>
 }
 
-/** Reads up to the file. @throws S3Error if there is none, or the fields are too long, too many or repeated */
+/**
+ * Reads a form up to the start of its file.
+ * @throws S3Error if there is no file, or if the fields are too long, too numerous or duplicated
+ */
 export async function readFormStart(
   source: AsyncIterable<Uint8Array>,
   contentType: string,
@@ -28,7 +34,8 @@ export async function readFormStart(
   try {
     parser = new Busboy({
       headers: { 'content-type': contentType },
-      // As at AWS, the name decides. Some programs give each field the name of a file.
+      // As on AWS, the field name determines which part is the file. Some clients give every field
+      // a file name.
       isPartAFile: (name) => name?.toLowerCase() === 'file',
       limits: { fieldSize: FIELDS_BYTES_MAX, parts: FIELDS_MAX + 1, files: 1 },
     })
@@ -38,7 +45,10 @@ export async function readFormStart(
   return new FormReader(source, parser).start()
 }
 
-/** Gives the parser one piece at a time, and only when more is needed. It never waits for an event of the parser. */
+/**
+ * Feeds the parser one piece at a time, and only when more input is needed. It never waits for a
+ * parser event.
+ */
 class FormReader {
   readonly #source: AsyncIterator<Uint8Array>
   readonly #parser: BusboyInstance
@@ -47,7 +57,7 @@ class FormReader {
   #fileName: string | undefined
   readonly #filePieces: Uint8Array[] = []
   #isFileWhole = false
-  /** Received since the last bytes of the file. */
+  /** Number of bytes received since the most recent file data. */
   #otherBytes = 0
   #hasEnded = false
   #error: S3Error | undefined
@@ -91,7 +101,8 @@ class FormReader {
       if (this.#isFileWhole) break
       await this.#parseMore()
     }
-    // Everything after the file is ignored. It is read, so that the client can use the connection again.
+    // Everything after the file is ignored, but it is still drained so that the client can reuse
+    // the connection.
     while (this.#otherBytes <= OTHER_BYTES_MAX && !this.#hasEnded) await this.#receive()
   }
 
@@ -99,7 +110,7 @@ class FormReader {
     if (this.#hasEnded || this.#otherBytes > OTHER_BYTES_MAX) throw malformed()
     const piece = await this.#receive()
     if (piece !== undefined) this.#parser.write(piece)
-    // The parser's streams have passed everything on before the next turn of the event loop.
+    // The parser's streams emit all their output before the next turn of the event loop.
     await setImmediate()
     if (this.#error !== undefined) throw this.#error
   }

@@ -1,4 +1,7 @@
-/** The rules by which a bucket removes old objects. The leader of the cluster follows them. */
+/**
+ * S3 operations for a bucket's lifecycle rules, which expire old objects. The cluster's leader
+ * applies the rules.
+ */
 import { DAY_MS } from '../../base/index.js'
 import type { LifecycleRule } from '../../drive/index.js'
 import { elementsOf, textOf, type XmlElement, type XmlFields } from '../http/xml.js'
@@ -17,7 +20,7 @@ const RULES_MAX = 100
 const DAYS_MAX = 36_500
 const ID_LENGTH_MAX = 255
 const TRANSITION_SIZE = 'x-amz-transition-default-minimum-object-size'
-/** The first one is the default. */
+/** Allowed values of the transition size header. The first is the default. */
 const TRANSITION_SIZES = ['all_storage_classes_128K', 'varies_by_storage_class'] as const
 const KNOWN = [
   'ID',
@@ -60,7 +63,8 @@ function ruleIn(rule: XmlElement, at: number): LifecycleRule {
   const date = textOf(expiration, 'Date')
   const dateMs = date === undefined ? undefined : Date.parse(date)
   if (Number.isNaN(dateMs)) throw new S3Error('MalformedXML')
-  // Some programs read `20270101` as seconds. Such a rule would remove everything at once.
+  // Some clients interpret `20270101` as seconds since the epoch. Such a rule would delete
+  // everything immediately.
   if (dateMs !== undefined && dateMs % DAY_MS !== 0) {
     throw new S3Error('InvalidArgument', "'Date' must be at midnight GMT")
   }
@@ -91,7 +95,11 @@ function ruleIn(rule: XmlElement, at: number): LifecycleRule {
   }
 }
 
-/** The keys that a rule is for. S3 has several ways to write them. @throws S3Error */
+/**
+ * Returns the key prefix that a rule applies to, and which of S3's several notations was used for
+ * it.
+ * @throws S3Error if the rule has an unsupported filter or more than one prefix
+ */
 function scopeIn(rule: XmlElement): Pick<LifecycleRule, 'prefix' | 'form'> {
   const [filter] = elementsOf(rule, 'Filter')
   const [and] = elementsOf(filter ?? {}, 'And')
@@ -116,7 +124,11 @@ function describeScope({ prefix: Prefix, form }: LifecycleRule): XmlFields {
   return forms[form]
 }
 
-/** A rule with a condition that is ignored would remove too much. @throws S3Error */
+/**
+ * Rejects unknown child elements, because a rule would delete too much if one of its conditions
+ * were ignored.
+ * @throws S3Error NotImplemented if there is an unknown element
+ */
 function checkNames(element: XmlElement, known: readonly string[]): void {
   const unknown = Object.keys(element).find((name) => !known.includes(name))
   if (unknown === undefined) return

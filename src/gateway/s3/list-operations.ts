@@ -1,4 +1,4 @@
-/** Lists the objects of a bucket: versions 1 and 2 of ListObjects. */
+/** Lists the objects in a bucket with ListObjects and ListObjectsV2. */
 
 import { type ListedObject, listedObject } from '../../drive/index.js'
 import { element, escapeXml, type XmlFields, XmlText } from '../http/xml.js'
@@ -10,6 +10,7 @@ import { storageClassOf } from './storage-classes.js'
 
 const KEYS_MAX = 1000
 
+/** Implements ListObjects (version 1), which paginates with a marker. */
 export async function listObjects(request: S3Request): Promise<void> {
   const { query } = request.http
   const marker = query.get('marker') ?? ''
@@ -22,6 +23,9 @@ export async function listObjects(request: S3Request): Promise<void> {
   })
 }
 
+/**
+ * Implements ListObjectsV2, which paginates with a continuation token that encodes the last key.
+ */
 export async function listObjectsV2(request: S3Request): Promise<void> {
   const { query } = request.http
   const token = query.get('continuation-token')
@@ -73,7 +77,10 @@ async function list(request: S3Request, after: string, hasOwner: boolean) {
   return { encode, page, fields }
 }
 
-/** One object of a list. Written as text, because a list can have millions of them. */
+/**
+ * Renders the `Contents` element for one object. It is built directly as text, because a listing
+ * can have millions of objects.
+ */
 function contentsOf(
   key: string,
   { details, modifiedMs, sizeBytes }: ListedObject,
@@ -88,7 +95,11 @@ function contentsOf(
   return `<Contents><Key>${escapeXml(key)}</Key><LastModified>${time}</LastModified><ETag>&quot;${escapeXml(etag)}&quot;</ETag>${sum}<Size>${sizeBytes}</Size>${owner}<StorageClass>${storageClassOf(details)}</StorageClass></Contents>`
 }
 
-/** @throws S3Error unless it is a whole number */
+/**
+ * Parses a limit such as `max-keys`, capped at `max`. Returns `max` if the parameter is missing or
+ * empty.
+ * @throws S3Error if it is not a non-negative integer
+ */
 export function maxOf(text: string | null, max = KEYS_MAX): number {
   if (text === null || text === '') return max
   if (/^\d{1,10}$/.test(text)) return Math.min(Number(text), max)
@@ -100,7 +111,10 @@ export function maxOf(text: string | null, max = KEYS_MAX): number {
   )
 }
 
-/** XML can't contain all characters, so programs can ask for encoded keys. */
+/**
+ * Returns the function that encodes keys according to `encoding-type`. Clients can request
+ * URL-encoded keys because XML can't represent every character.
+ */
 export function encoderOf(query: URLSearchParams): (text: string) => string {
   const type = query.get('encoding-type')
   if (type === null) return (text) => text

@@ -1,4 +1,4 @@
-/** Object Lock: protects versions of objects from deletion. */
+/** S3 Object Lock, which protects object versions from deletion. */
 import { confirmedNow, DAY_MS } from '../../base/index.js'
 import type { BucketLock, ObjectDetails, ObjectVersion, StoredObject } from '../../drive/index.js'
 import { LOCK_MODES } from '../../metadata/index.js'
@@ -16,8 +16,9 @@ const DAYS_MAX = 36_500
 const HEADER = 'x-amz-object-lock-'
 
 /**
- * @param name AWS has two spellings in its errors
- * @throws S3Error if objects of this bucket can't be locked
+ * Returns the bucket's Object Lock configuration.
+ * @param name how the error message spells the configuration, since AWS uses two spellings
+ * @throws S3Error if Object Lock is not enabled for the bucket
  */
 async function lockOfBucket(
   { buckets, bucket, call }: S3Request,
@@ -28,6 +29,7 @@ async function lockOfBucket(
   throw new S3Error('InvalidRequest', `Bucket is missing ${name}`)
 }
 
+/** Implements GetObjectLockConfiguration, which returns the bucket's default retention. */
 export async function getObjectLockConfiguration(request: S3Request): Promise<void> {
   const { buckets, bucket, call } = request
   await bucketOf(request)
@@ -42,6 +44,10 @@ export async function getObjectLockConfiguration(request: S3Request): Promise<vo
   })
 }
 
+/**
+ * Implements PutObjectLockConfiguration, which enables Object Lock and sets the default retention.
+ * The bucket must have versioning enabled.
+ */
 export async function putObjectLockConfiguration(request: S3Request): Promise<void> {
   const { buckets, bucket, call } = request
   const body = await readXml(request, 'ObjectLockConfiguration')
@@ -77,14 +83,20 @@ function defaultIn(rule: XmlElement): BucketLock {
   return { mode: mode!, days: number, ...(years !== undefined && { years: Number(years) }) }
 }
 
-/** The lock of a new object: that in the headers of the request, or that of the bucket. @throws S3Error */
+/**
+ * Returns the lock for a new object: the one in the request headers, or else the bucket's default.
+ * @throws S3Error if the lock headers are invalid
+ */
 export async function lockOfNew(request: S3Request): Promise<Pick<ObjectDetails, 'lock'>> {
   const { buckets, bucket, call } = request
   const lock = (await lockInHeaders(request)) ?? (await buckets.locks.ofNew(bucket, call.options))
   return lock === undefined ? {} : { lock }
 }
 
-/** The lock that a request asks for, if any. @throws S3Error */
+/**
+ * Returns the lock that the request headers ask for, if any.
+ * @throws S3Error if the headers are invalid, or Object Lock is not enabled for the bucket
+ */
 export async function lockInHeaders(request: S3Request): Promise<Lock | undefined> {
   const [mode, until, hold] = ['mode', 'retain-until-date', 'legal-hold'].map((name) =>
     headerOf(request, HEADER + name),
@@ -127,12 +139,16 @@ function periodOf(
   return { mode, untilMs }
 }
 
-/** The time until which the lock protects the object. 0: none is set. */
+/**
+ * Returns the time, in milliseconds since the epoch, at which the object's retention expires, or 0
+ * if it has no retention.
+ */
 function untilOf({ modifiedMs, details: { lock = {} } }: StoredObject): number {
   const { untilMs = 0, days = 0 } = lock
   return days > 0 ? modifiedMs + days * DAY_MS : untilMs
 }
 
+/** Sets the response headers that describe an object's retention and legal hold. */
 export function setLockHeaders(response: HttpResponse, object: StoredObject): void {
   const { lock } = object.details
   if (lock?.mode !== undefined) {
@@ -142,6 +158,10 @@ export function setLockHeaders(response: HttpResponse, object: StoredObject): vo
   if (lock?.hasHold === true) response.setHeader(`${HEADER}legal-hold`, 'ON')
 }
 
+/**
+ * Implements GetObjectRetention, which returns the retention mode and expiry date of an object
+ * version.
+ */
 export async function getObjectRetention(request: S3Request): Promise<void> {
   const { object } = await lockableVersion(request)
   const Mode = object.details.lock?.mode
@@ -150,12 +170,17 @@ export async function getObjectRetention(request: S3Request): Promise<void> {
   sendXml(request, 'Retention', { Mode, RetainUntilDate })
 }
 
+/** Implements GetObjectLegalHold, which reports whether an object version has a legal hold. */
 export async function getObjectLegalHold(request: S3Request): Promise<void> {
   const { lock } = (await lockableVersion(request)).object.details
   if (lock?.hasHold === undefined) throw new S3Error('NoSuchObjectLockConfiguration')
   sendXml(request, 'LegalHold', { Status: lock.hasHold ? 'ON' : 'OFF' })
 }
 
+/**
+ * Implements PutObjectRetention, which sets or clears the retention of an object version and keeps
+ * its legal hold.
+ */
 export async function putObjectRetention(request: S3Request): Promise<void> {
   const body = (await readXml(request, 'Retention')) ?? {}
   const mode = textOf(body, 'Mode')
@@ -169,6 +194,7 @@ export async function putObjectRetention(request: S3Request): Promise<void> {
   sendEmpty(request, 200)
 }
 
+/** Implements PutObjectLegalHold, which turns the legal hold of an object version on or off. */
 export async function putObjectLegalHold(request: S3Request): Promise<void> {
   const status = textOf((await readXml(request, 'LegalHold')) ?? {}, 'Status')
   await bucketOf(request)
@@ -197,14 +223,21 @@ async function changeLock(
   await buckets.locks.describe(bucket, version, details, options)
 }
 
-/** Whether the request may delete in spite of locks with the mode `GOVERNANCE`. @throws S3Error */
+/**
+ * Checks whether the request bypasses `GOVERNANCE` retention.
+ * @throws S3Error if it asks to do so with an access key that is not allowed to
+ */
 function mayBypass(request: S3Request): boolean {
   if (headerOf(request, 'x-amz-bypass-governance-retention')?.toLowerCase() !== 'true') return false
   if (isAdmin(request)) return true
   throw new S3Error('AccessDenied', 'Only a key for all buckets can bypass a lock.')
 }
 
-/** Ends the lock of a version that is to be deleted, if the request may do that. @throws S3Error if it is locked */
+/**
+ * Prepares a version for deletion by removing its `GOVERNANCE` retention, if the request may bypass
+ * it.
+ * @throws S3Error if the version remains protected by retention or a legal hold
+ */
 export async function unlock(request: S3Request, version: ObjectVersion): Promise<void> {
   const { object } = version
   const { mode, hasHold } = object?.details.lock ?? {}

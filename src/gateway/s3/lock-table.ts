@@ -1,4 +1,4 @@
-/** The operations of Object Lock. */
+/** The table of S3 Object Lock operations. */
 import {
   getObjectLegalHold,
   getObjectLockConfiguration,

@@ -1,4 +1,4 @@
-/** Lists unfinished uploads and their parts. */
+/** Lists incomplete multipart uploads and their parts. */
 
 import { compareKeys, type MultipartUpload } from '../../drive/index.js'
 import { bucketOf, ownerOf } from './bucket-operations.js'
@@ -10,6 +10,7 @@ import { storageClassOf } from './storage-classes.js'
 
 const UPLOADS_MAX = 1000
 
+/** Implements ListParts, which returns one page of the parts uploaded so far. */
 export async function listParts(request: S3Request): Promise<void> {
   const { buckets, bucket, key, call, http } = request
   const limit = maxOf(http.query.get('max-parts'))
@@ -42,6 +43,10 @@ export async function listParts(request: S3Request): Promise<void> {
   })
 }
 
+/**
+ * Implements ListMultipartUploads, which returns one page of a bucket's incomplete uploads. Public
+ * access shows only uploads to keys that the bucket policy allows writing.
+ */
 export async function listMultipartUploads(request: S3Request): Promise<void> {
   const { buckets, bucket, call, http } = request
   const { query } = http
@@ -56,7 +61,8 @@ export async function listMultipartUploads(request: S3Request): Promise<void> {
   await bucketOf(request)
   const all = await buckets.multipart.list(bucket, call.options)
   const rights = call.isPublic ? await buckets.public.rights(bucket, call.options) : undefined
-  // `mc anonymous set upload` allows this listing for the whole bucket, also if it opens only a prefix.
+  // `mc anonymous set upload` allows this listing for the whole bucket, even if it only opens up
+  // one prefix.
   const seen = rights
     ? all.filter((each) => isPlain(each) && rights.allows('PutObject', each.key))
     : all
@@ -100,11 +106,17 @@ function describe(request: S3Request, upload: MultipartUpload, encode: (text: st
 interface ListedUploads {
   prefix: string
   delimiter: string
-  /** Only uploads after this one. Without an id, only keys after this one. */
+  /**
+   * The upload after which the listing starts. If `id` is empty, it starts after all uploads of
+   * `key`.
+   */
   after: { key: string; id: string }
 }
 
-/** Uploads, and without one a prefix that several of them share. @param all sorted by their keys */
+/**
+ * Returns the items of a listing. An item without an `upload` is a common prefix.
+ * @param all the uploads, sorted by key
+ */
 function itemsOf(
   all: readonly MultipartUpload[],
   { prefix, delimiter, after }: ListedUploads,

@@ -1,4 +1,4 @@
-/** Begins uploads in parts, stores their parts, and aborts them. */
+/** S3 operations that start multipart uploads, store their parts, and abort them. */
 
 import type { MultipartUpload, ObjectDetails, StoredObject } from '../../drive/index.js'
 import { aclOfObject } from './acl.js'
@@ -24,6 +24,10 @@ const FULL = 'FULL_OBJECT'
 
 export type Sums = Pick<ObjectDetails, 'etag' | 'checksum'>
 
+/**
+ * Implements CreateMultipartUpload, which records the metadata of the future object and returns an
+ * upload ID.
+ */
 export async function createMultipartUpload(request: S3Request): Promise<void> {
   const { buckets, bucket, key, call, http } = request
   checkKey(key)
@@ -40,7 +44,11 @@ export async function createMultipartUpload(request: S3Request): Promise<void> {
   sendXml(request, 'InitiateMultipartUploadResult', { Bucket: bucket, Key: key, UploadId: id })
 }
 
-/** The checksum that the object is to have. Its value follows from the parts. @throws S3Error */
+/**
+ * Returns the checksum algorithm and type requested for the object. The value is computed later
+ * from the parts.
+ * @throws S3Error if the algorithm is unknown or doesn't support the type
+ */
 function wantedChecksum(request: S3Request): ObjectDetails['checksum'] {
   const algorithm = checksumNamed(headerOf(request, 'x-amz-checksum-algorithm'))
   const type = checksumTypeOf(request)
@@ -62,14 +70,20 @@ function wantedChecksum(request: S3Request): ObjectDetails['checksum'] {
   )
 }
 
-/** @throws S3Error */
+/**
+ * Returns the upper-case value of the `x-amz-checksum-type` header, if present.
+ * @throws S3Error if it is neither `COMPOSITE` nor `FULL_OBJECT`
+ */
 export function checksumTypeOf(request: S3Request): string | undefined {
   const type = headerOf(request, 'x-amz-checksum-type')?.toUpperCase()
   if (type === undefined || type === COMPOSITE || type === FULL) return type
   throw invalidHeader('x-amz-checksum-type')
 }
 
-/** @throws S3Error if the upload has ended */
+/**
+ * Looks up the multipart upload that the `uploadId` parameter refers to.
+ * @throws S3Error NoSuchUpload if it doesn't exist, for example because it was completed or aborted
+ */
 export async function uploadOf(request: S3Request): Promise<MultipartUpload> {
   const { buckets, bucket, key, call, http } = request
   const id = http.query.get('uploadId') ?? ''
@@ -79,17 +93,22 @@ export async function uploadOf(request: S3Request): Promise<MultipartUpload> {
   throw new S3Error('NoSuchUpload')
 }
 
-/** Whether anybody could have begun this upload. Otherwise a stranger's parts would get its ACL, tags or lock. */
+/**
+ * Checks whether an anonymous client could have started this upload, meaning that it has no public
+ * ACL, tags or lock. Public access is limited to such uploads, because anonymous parts would
+ * otherwise inherit those settings.
+ */
 export function isPlain({ details: { publicMark, tags, lock } }: MultipartUpload): boolean {
   return publicMark === undefined && tags.size === 0 && !lock?.untilMs && !lock?.hasHold
 }
 
+/** Implements UploadPart, which stores the request body as one part of a multipart upload. */
 export async function uploadPart(request: S3Request): Promise<void> {
   const number = partNumberOf(request)
   const upload = await uploadOf(request)
   const wanted = upload.details.checksum?.algorithm
   const store = (body: ObjectBody) => {
-    // The holder of a presigned address can't add a checksum, so this node calculates it.
+    // A client that uses a presigned URL can't add a checksum, so this node computes it.
     const isPresigned = headerOf(request, 'authorization') === undefined
     checkAlgorithm(upload.details.checksum, body.algorithm ?? (isPresigned ? wanted : undefined))
     return putPart(request, upload, number, body, () => sumsOf(body))
@@ -100,7 +119,10 @@ export async function uploadPart(request: S3Request): Promise<void> {
   sendEmpty(request, 200)
 }
 
-/** @throws S3Error if a part has another checksum than the upload */
+/**
+ * Checks that a part uses the checksum algorithm of its upload.
+ * @throws S3Error if the algorithms differ
+ */
 function checkAlgorithm(wanted: ObjectDetails['checksum'], algorithm: string | undefined): void {
   if (wanted === undefined || wanted.algorithm === algorithm) return
   if (algorithm === undefined && !wanted.isComposite) return
@@ -130,6 +152,10 @@ async function putPart(
   return details!
 }
 
+/**
+ * Implements UploadPartCopy, which stores an existing object, or a range of it, as one part. Where
+ * possible, the part shares the source's data instead of reading it.
+ */
 export async function uploadPartCopy(request: S3Request): Promise<void> {
   const { buckets, call } = request
   const number = partNumberOf(request)
@@ -157,7 +183,7 @@ export async function uploadPartCopy(request: S3Request): Promise<void> {
     const sums = await buckets.multipart.shareColdPart(upload, number, source, part, call.options)
     if (sums !== undefined) return sendCopied(request, sums)
   }
-  // Opens the content that was checked, even if the object is replaced meanwhile.
+  // Open the exact version that was checked, even if the object has since been replaced.
   const content = await buckets.versions.open(source, call.options)
   try {
     const body = new HashedBytes(
@@ -171,7 +197,10 @@ export async function uploadPartCopy(request: S3Request): Promise<void> {
   }
 }
 
-/** Undefined unless the range is the whole object or one of its parts, and has a checksum of its bytes. */
+/**
+ * Returns the stored checksum of a byte range. It is only available if the range is the whole
+ * object or exactly one of its parts, and the checksum is not composite.
+ */
 function checksumOfRange(
   { details, sizeBytes }: StoredObject,
   offset: number,
@@ -208,10 +237,11 @@ function copyRangeOf(request: S3Request, sizeBytes: number): { offset?: number; 
   )
 }
 
+/** Implements AbortMultipartUpload, which discards an upload and its parts. */
 export async function abortMultipartUpload(request: S3Request): Promise<void> {
   const upload = await uploadOf(request)
   const time = headerOf(request, 'x-amz-if-match-initiated-time')
-  // The header has no parts of seconds.
+  // The header only has a resolution of whole seconds.
   if (time !== undefined && Date.parse(time) !== upload.startedMs - (upload.startedMs % 1000)) {
     throw new S3Error('PreconditionFailed')
   }

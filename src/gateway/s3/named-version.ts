@@ -1,18 +1,22 @@
-/** Finds the version of an object that a request names. */
+/** Looks up the object version that a request specifies with `versionId`. */
 
 import type { ObjectVersion, StoredObject } from '../../drive/index.js'
 import { bucketOf } from './bucket-operations.js'
 import { invalidArgument, S3Error, type S3ErrorCode } from './errors.js'
 import type { S3Request } from './request.js'
 
-/** @throws S3Error if the id has characters that no id has */
+/**
+ * Validates the format of a version ID.
+ * @throws S3Error if it contains anything other than letters and digits
+ */
 export function checkVersionId(id: string): void {
   if (/[^0-9a-z]/i.test(id)) throw invalidArgument('versionId', id, 'Invalid version id specified')
 }
 
 /**
- * The version that the request names, or the latest one.
- * @param ifMarker the error if the named version is a delete marker
+ * Returns the object version that the request specifies, or else the latest version, and sets
+ * `x-amz-version-id` on the response.
+ * @param ifMarker the error to throw if the specified version is a delete marker
  */
 export async function namedVersion(
   request: S3Request,
@@ -32,7 +36,10 @@ export async function namedVersion(
   throw new S3Error(id === null ? 'NoSuchKey' : ifMarker)
 }
 
-/** The version that the request names. Undefined if it names none. @throws S3Error */
+/**
+ * Returns the object version that the request specifies, or undefined if it has no `versionId`.
+ * @throws S3Error if that version doesn't exist or is a delete marker
+ */
 export async function versionOf(
   request: S3Request,
   ifMarker?: S3ErrorCode,

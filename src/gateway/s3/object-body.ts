@@ -1,4 +1,7 @@
-/** Reads the body of an upload, and compares it with all sizes and checksums that the client has sent. */
+/**
+ * Reads the body of an upload and verifies it against every size and checksum that the client has
+ * sent.
+ */
 import { assert } from '../../base/index.js'
 import { BodyHash, type BodyHashes } from './body-hash.js'
 import {
@@ -18,7 +21,10 @@ import { UNSIGNED } from './signature.js'
 type Headers = Readonly<Record<string, string | string[] | undefined>>
 
 const SHA256 = /^[0-9a-f]{64}$/
-/** How a body with chunks is signed. */
+/**
+ * The `x-amz-content-sha256` values that indicate a chunked body, and whether each is signed and
+ * has a trailer.
+ */
 const STREAMING = {
   'STREAMING-AWS4-HMAC-SHA256-PAYLOAD': { isSigned: true, hasTrailer: false },
   'STREAMING-AWS4-HMAC-SHA256-PAYLOAD-TRAILER': { isSigned: true, hasTrailer: true },
@@ -37,18 +43,27 @@ interface ObjectBodyInit {
 
 interface NamedChecksum {
   algorithm: ChecksumName
-  /** Undefined if it follows after the data. */
+  /** The expected checksum in base64, or undefined if it is sent in a trailer after the data. */
   value: string | undefined
 }
 
-/** Reading throws an `S3Error` instead of its end if anything differs. */
+/**
+ * The decoded body of an upload, which is verified as it is read. If a size or checksum doesn't
+ * match, iteration throws an `S3Error` instead of finishing.
+ */
 export class ObjectBody implements AsyncIterable<Uint8Array> {
-  /** The MD5 of the body in hexadecimal. Set at its end. */
+  /** The MD5 of the body in hexadecimal. It is set once the body has been read completely. */
   md5 = ''
   sizeBytes = 0
-  /** The checksum that the client has sent, or that was wanted. Set at the end of the body. */
+  /**
+   * The checksum that the client sent, or that was computed on request. It is set once the body has
+   * been read completely.
+   */
   checksum: { algorithm: string; value: string } | undefined
-  /** Returns the SHA-256 of the body after its end. Undefined if no check needs it. */
+  /**
+   * Returns the SHA-256 of the body once it has been read completely. The property is undefined if
+   * no check requires a SHA-256.
+   */
   readonly sha256: (() => Uint8Array) | undefined
   #foundSha256: Buffer | undefined
   readonly #source: AsyncIterable<Uint8Array>
@@ -62,8 +77,9 @@ export class ObjectBody implements AsyncIterable<Uint8Array> {
   readonly #hashes: BodyHashes
 
   /**
-   * @param init.wanted the checksum to calculate if the client has sent none
-   * @throws S3Error if headers are malformed or contradict each other
+   * Determines from the request headers how to decode and verify the body.
+   * @param init.wanted the checksum algorithm to compute if the client sends no checksum
+   * @throws S3Error if the headers are malformed or contradict each other
    */
   constructor(
     source: AsyncIterable<Uint8Array>,
@@ -91,7 +107,7 @@ export class ObjectBody implements AsyncIterable<Uint8Array> {
     const length = headers[streaming ? 'x-amz-decoded-content-length' : 'content-length']
     const isNumber = /^\d{1,15}$/.test(`${length}`)
     if (!isNumber && (streaming || length !== undefined)) throw new S3Error('MissingContentLength')
-    // A request without both headers has no body.
+    // A request with neither header has no body.
     if (length === undefined && headers['transfer-encoding'] === undefined) this.#expectedBytes = 0
     if (isNumber) this.#expectedBytes = Number(length)
     this.#named = checksumIn(headers, streaming?.hasTrailer ?? false)
@@ -110,6 +126,7 @@ export class ObjectBody implements AsyncIterable<Uint8Array> {
     return this.#named?.algorithm
   }
 
+  /** Yields the decoded data, and verifies its size and checksums after the last piece. */
   async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array> {
     const summed = this.#summed
     const hash = new BodyHash(this.sha256 ? ['md5', 'sha256'] : ['md5'], this.#hashes)
@@ -159,7 +176,10 @@ export class ObjectBody implements AsyncIterable<Uint8Array> {
     this.checksum = { algorithm, value }
   }
 
-  /** @throws S3Error unless the trailer is the one that the client has announced */
+  /**
+   * Returns the checksum that the client sent in a header or trailer, if any.
+   * @throws S3Error if the trailer is malformed, or is not the one that the client announced
+   */
   #expectedChecksum(): string | undefined {
     const trailer = this.#chunked?.trailer
     const named = this.#named
@@ -171,7 +191,10 @@ export class ObjectBody implements AsyncIterable<Uint8Array> {
   }
 }
 
-/** Passes bytes on. Its sums are set at their end. */
+/**
+ * Passes a byte stream through while computing its MD5 and an optional checksum. Both are set when
+ * the stream ends.
+ */
 export class HashedBytes implements AsyncIterable<Uint8Array> {
   md5 = ''
   checksum: { algorithm: string; value: string } | undefined
@@ -185,6 +208,7 @@ export class HashedBytes implements AsyncIterable<Uint8Array> {
     this.#algorithm = algorithm
   }
 
+  /** Yields the source's data unchanged, and sets `md5` and `checksum` after the last piece. */
   async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array> {
     const md5 = new BodyHash(['md5'], this.#hashes)
     const sum = this.#algorithm && (await checksumOf(this.#algorithm))
@@ -212,7 +236,10 @@ function headerOf(algorithm: string): string {
   return `x-amz-checksum-${algorithm}`
 }
 
-/** Finds the one checksum that a client has announced. */
+/**
+ * Returns the checksum that the client has sent in a header or announced as a trailer. At most one
+ * is allowed.
+ */
 function checksumIn(headers: Headers, hasTrailer: boolean): NamedChecksum | undefined {
   const given = checksumHeadersIn(headers)
   const trailer = `${headers['x-amz-trailer'] ?? ''}`.toLowerCase().trim()

@@ -1,4 +1,4 @@
-/** Converts between the headers of a request and what is kept about an object. */
+/** Converts between HTTP headers and the stored metadata of an object. */
 
 import type { ObjectDetails, StoredObject } from '../../drive/index.js'
 import type { HttpResponse } from '../http/http.js'
@@ -15,7 +15,7 @@ import {
 } from './storage-classes.js'
 import { tagsOfHeader } from './tags.js'
 
-/** Headers that are kept, and sent with the object. */
+/** Headers that are stored with an object and returned when it is read. */
 const KEPT = [
   'content-type',
   'cache-control',
@@ -26,18 +26,29 @@ const KEPT = [
 ]
 const METADATA = 'x-amz-meta-'
 const METADATA_BYTES_MAX = 2048
-/** Kept and sent too. It has no effect, because a bucket can't be a website. */
+/**
+ * The website redirect header. It is stored and returned, but has no effect because buckets can't
+ * host websites.
+ */
 export const REDIRECT = 'x-amz-website-redirect-location'
 const DEFAULT_TYPE = 'binary/octet-stream'
 
 export type Described = Pick<ObjectDetails, 'headers' | 'metadata' | 'tags' | 'storageClass'>
 
-/** What a new object is to have. @throws S3Error */
+/**
+ * Returns the headers, user metadata, tags and storage class that the request specifies for a new
+ * object.
+ * @throws S3Error if any of them is invalid
+ */
 export function describedIn(request: S3Request): Described {
   const tags = tagsOfHeader(headerOf(request, 'x-amz-tagging') ?? '')
   return { ...headersIn(request), tags, storageClass: storageClassIn(request) }
 }
 
+/**
+ * Extracts the stored headers and the user metadata (`x-amz-meta-*`) from a request.
+ * @throws S3Error if the redirect location is invalid or the metadata exceeds 2 KiB
+ */
 export function headersIn(request: S3Request): Pick<Described, 'headers' | 'metadata'> {
   const headers = new Map<string, string>()
   for (const name of KEPT) {
@@ -62,13 +73,16 @@ export function headersIn(request: S3Request): Pick<Described, 'headers' | 'meta
   return { headers, metadata }
 }
 
-/** `aws-chunked` is only the encoding of the request. */
+/**
+ * Removes `aws-chunked` from a `Content-Encoding`, because it describes the request rather than the
+ * object.
+ */
 function withoutChunks(encoding: string | undefined): string | undefined {
   const encodings = encoding?.split(',').filter((one) => one.trim() !== 'aws-chunked')
   return encodings?.join(',').trim()
 }
 
-/** Sets the headers with which an object is sent, except its size and checksum. */
+/** Sets the response headers for an object, except for its size and checksum. */
 export function setObjectHeaders(request: S3Request, object: StoredObject): void {
   const { response } = request.http
   const { details, modifiedMs } = object
@@ -79,14 +93,15 @@ export function setObjectHeaders(request: S3Request, object: StoredObject): void
     if (details.tags.size > 0) response.setHeader('x-amz-tagging-count', details.tags.size)
     setLockHeaders(response, object)
   }
-  // Pages of other sites show public and presigned objects. No cookie gives access to them.
+  // Other sites may embed public and presigned objects. This is safe because cookies never grant
+  // access to them.
   response.setHeader('cross-origin-resource-policy', 'cross-origin')
   response.setHeader('etag', `"${details.etag}"`)
   response.setHeader('last-modified', new Date(modifiedMs).toUTCString())
   response.setHeader('accept-ranges', 'bytes')
   const storageClass = storageClassOf(details)
   response.setHeader(STORAGE_CLASS, storageClass)
-  // Otherwise the AWS CLI refuses to read the object.
+  // Without this header, the AWS CLI refuses to read the object.
   if (ARCHIVE_CLASSES.includes(storageClass)) {
     response.setHeader('x-amz-restore', 'ongoing-request="false"')
   }
@@ -94,10 +109,11 @@ export function setObjectHeaders(request: S3Request, object: StoredObject): void
     const value = request.http.query.get(`response-${name}`)
     if (value !== null) response.setHeader(name, headerValueOf(`response-${name}`, value))
   }
-  // Browsers open presigned addresses, and the client has chosen the type.
+  // Browsers open presigned URLs directly, and the content type was chosen by the client.
   response.setHeader('content-security-policy', policyOf(`${response.getHeader('content-type')}`))
 }
 
+/** Sets the response headers for a checksum and its type, if there is a checksum. */
 export function setChecksum(response: HttpResponse, checksum: ObjectDetails['checksum']): void {
   if (checksum === undefined) return
   response.setHeader(`x-amz-checksum-${checksum.algorithm}`, checksum.value)

@@ -1,4 +1,24 @@
-/** Stores, reads, copies and removes objects. */
+/**
+ * The S3 operations on single objects: PutObject, GetObject, HeadObject, CopyObject and
+ * DeleteObject. This file translates the headers, conditions and errors of S3, and leaves storage
+ * to the request's `buckets`. Multipart uploads and bulk deletion reuse its helpers.
+ *
+ * Conditional writes use optimistic concurrency. A condition such as `If-Match` is evaluated
+ * against the current object, and then turned into the entry version that the commit must still
+ * find, where 0 means that the object must not exist. If another write wins the race, the commit
+ * fails and the client gets PreconditionFailed, just as if the condition had failed at the start.
+ *
+ * PutObject streams the body and verifies it along the way. The ETag and checksum are only known at
+ * the end, so the object's details are passed as a callback.
+ *
+ * GetObject obtains the metadata and the data from a single open, so the headers describe the bytes
+ * that follow even if the object is replaced concurrently. For the same reason, public access is
+ * checked again against the object that was actually opened. A checksum is only sent if it covers
+ * exactly the bytes in the response.
+ *
+ * CopyObject refers to the source's data rather than transferring it. It only reads the data if the
+ * client asks for a checksum that the source doesn't have.
+ */
 
 import { posix } from 'node:path'
 import { toDpsError } from '../../base/index.js'
@@ -48,11 +68,17 @@ const KEY_BYTES_MAX = 1024
 const IF_SIZE = 'x-amz-if-match-size'
 const IF_TIME = 'x-amz-if-match-last-modified-time'
 const CONDITIONS = ['if-match', 'if-none-match', IF_SIZE, IF_TIME]
-/** With one of these headers, an object can be copied onto itself. */
+/**
+ * Headers that change something about an object, and therefore allow it to be copied onto itself.
+ */
 const CHANGING = ['x-amz-object-lock-mode', 'x-amz-checksum-algorithm', STORAGE_CLASS, REDIRECT]
-/** The largest object that can be stored with one request. */
+/** Maximum size, in bytes, of an object that is uploaded in a single request. */
 export const PUT_BYTES_MAX = 5 * 1024 ** 3
 
+/**
+ * Implements PutObject, which stores the verified request body under the key. Supports `If-Match`
+ * and `If-None-Match: *`.
+ */
 export async function putObject(request: S3Request): Promise<void> {
   const { buckets, bucket, key, call, http, publicCalls } = request
   checkKey(key)
@@ -92,19 +118,25 @@ export async function putObject(request: S3Request): Promise<void> {
   sendEmpty(request, 200)
 }
 
+/**
+ * Validates the key of a new object.
+ * @throws S3Error if it is longer than 1,024 bytes or, read as a path, escapes the bucket
+ */
 export function checkKey(key: string): void {
   if (Buffer.byteLength(key) > KEY_BYTES_MAX) throw new S3Error('KeyTooLongError')
   if (isOutside(key)) throw new S3Error('400')
 }
 
 /**
- * Whether the key, read as a path, is not below its bucket. A program that copies the bucket to a folder would write
- * somewhere else. s3fs keeps the attributes of the bucket at the key `/`.
+ * Checks whether the key, interpreted as a path, resolves to something that is not inside its
+ * bucket. A client that copies the bucket to a local folder would write such an object elsewhere.
+ * The key `/` is allowed, because s3fs stores the bucket's attributes there.
  */
 function isOutside(key: string): boolean {
   return key !== '/' && /^\.\.?(\/|$)/.test(posix.normalize(`./${key}`))
 }
 
+/** Returns the ETag and checksum to store for a body that has been read completely. */
 export function sumsOf({
   md5,
   checksum,
@@ -112,7 +144,10 @@ export function sumsOf({
   return { etag: md5, ...(checksum && { checksum: { ...checksum, isComposite: false } }) }
 }
 
-/** The version that the object must have, by the conditions of the request. */
+/**
+ * Evaluates the request's `If-Match` or `If-None-Match` header, and returns the entry version that
+ * the commit must find. Zero means that the object must not exist.
+ */
 export async function expectedVersion(request: S3Request): Promise<{ version?: number }> {
   const match = headerOf(request, 'if-match')
   const noneMatch = headerOf(request, 'if-none-match')
@@ -128,7 +163,11 @@ export async function expectedVersion(request: S3Request): Promise<{ version?: n
   return { version }
 }
 
-/** A change between the condition and the commit also means that the condition isn't met. */
+/**
+ * Returns an error handler that reports a commit conflict as PreconditionFailed if the request is
+ * conditional. A change between the check and the commit also means that the condition doesn't
+ * hold.
+ */
 export function asPrecondition(request: S3Request): (error: unknown) => never {
   const hasCondition = CONDITIONS.some((name) => headerOf(request, name))
   return (error) => {
@@ -138,7 +177,10 @@ export function asPrecondition(request: S3Request): (error: unknown) => never {
   }
 }
 
-/** @throws S3Error */
+/**
+ * Returns the current version of an object.
+ * @throws S3Error if the object or its bucket doesn't exist
+ */
 async function findObject(
   request: S3Request,
   { bucket, key }: ObjectAddress = request,
@@ -151,9 +193,10 @@ async function findObject(
 }
 
 /**
- * Finds the version that the request names, or the current object, and tells the client its id.
- * @param ifMarker the error if the named version is a delete marker
- * @throws S3Error
+ * Returns the object version that the request specifies, or else the current object, and reports
+ * its version ID in the response headers.
+ * @param ifMarker the error to throw if the specified version is a delete marker
+ * @throws S3Error if the object or version doesn't exist
  */
 export async function namedObject(
   request: S3Request,
@@ -166,6 +209,10 @@ export async function namedObject(
   return current
 }
 
+/**
+ * Implements HeadObject, which responds with the same headers as GetObject without opening the
+ * data.
+ */
 export async function headObject(request: S3Request): Promise<void> {
   partOf(request)
   const range = await begin(request, await namedObject(request))
@@ -174,6 +221,7 @@ export async function headObject(request: S3Request): Promise<void> {
   request.http.response.end()
 }
 
+/** Implements GetObject, which sends an object, one byte range of it, or one of its parts. */
 export async function getObject(request: S3Request): Promise<void> {
   partOf(request)
   const { buckets, bucket, key, call } = request
@@ -192,7 +240,10 @@ export async function getObject(request: S3Request): Promise<void> {
   await sendObject(request, object, content, isVersioned)
 }
 
-/** Closes the content. @param namesVersion whether the client has yet to learn the id of the version */
+/**
+ * Sends an opened object, and then closes it.
+ * @param namesVersion whether the version ID still has to be added to the response headers
+ */
 async function sendObject(
   request: S3Request,
   object: StoredObject,
@@ -212,7 +263,10 @@ async function sendObject(
   }
 }
 
-/** Sets the status and headers of the answer. Returns `undefined` if the content isn't wanted. */
+/**
+ * Evaluates the conditions of a read and sets the response status and headers. Returns the byte
+ * range to send, or undefined if a 304 response has been sent.
+ */
 async function begin(request: S3Request, object: StoredObject): Promise<ByteRange | undefined> {
   if (request.call.isPublic) await checkPublicRead(request, object)
   const { response, request: asked } = request.http
@@ -242,7 +296,11 @@ async function begin(request: S3Request, object: StoredObject): Promise<ByteRang
   return ranges[0]
 }
 
-/** A private object may have replaced the one for which the call was allowed. @throws S3Error */
+/**
+ * Checks public access again for the object that is about to be sent, because a private object may
+ * have replaced the one for which the call was authorised.
+ * @throws S3Error if the object is not public, or an anonymous request overrides response headers
+ */
 async function checkPublicRead(request: S3Request, object: StoredObject): Promise<void> {
   const { buckets, bucket, call, http } = request
   const rights = await buckets.public.rights(bucket, { ...call.options, stale: true })
@@ -256,14 +314,20 @@ async function checkPublicRead(request: S3Request, object: StoredObject): Promis
   }
 }
 
-/** Undefined if S3 sends the whole object: for several ranges, and for the last bytes of an empty object. */
+/**
+ * Parses a `Range` header the way S3 does. Returns undefined where S3 sends the whole object: for
+ * multiple ranges, and for a suffix range of an empty object.
+ */
 function rangesOf(header: string, sizeBytes: number): ReturnType<typeof parseRanges> {
   const isOne = /^bytes=\d*-\d*$/.test(header)
   const isEnd = sizeBytes === 0 && /=-0*[1-9]/.test(header)
   return isOne && !isEnd ? parseRanges(header, sizeBytes) : undefined
 }
 
-/** The number of the part that is wanted. @throws S3Error */
+/**
+ * Returns the requested part number, if any.
+ * @throws S3Error if it is invalid or combined with a `Range` header
+ */
 function partOf({ http }: S3Request): number | undefined {
   if (!http.query.has('partNumber')) return undefined
   const number = partNumberOf({ http })
@@ -274,7 +338,9 @@ function partOf({ http }: S3Request): number | undefined {
   )
 }
 
-/** Selects one of the parts with which the object was uploaded. */
+/**
+ * Sets the response headers for one part of a multipart object, and returns that part's byte range.
+ */
 function beginPart(
   request: S3Request,
   { details, sizeBytes }: StoredObject,
@@ -293,12 +359,19 @@ function beginPart(
   return range
 }
 
-/** Sends the checksum if the client wants it. SDKs compare it with the body, so it must be that of the bytes that follow. */
+/**
+ * Adds the checksum headers if the client asked for them. SDKs verify the body against the
+ * checksum, so it must cover exactly the bytes being sent.
+ */
 function offerChecksum(request: S3Request, checksum: ObjectDetails['checksum']): void {
   const isWanted = headerOf(request, 'x-amz-checksum-mode')?.toUpperCase() === 'ENABLED'
   if (isWanted) setChecksum(request.http.response, checksum)
 }
 
+/**
+ * Implements DeleteObject, which deletes the current object or a specific version, subject to the
+ * request's conditions.
+ */
 export async function deleteObject(request: S3Request): Promise<void> {
   const { key, http } = request
   await bucketOf(request)
@@ -321,9 +394,9 @@ export async function deleteObject(request: S3Request): Promise<void> {
 
 /**
  * Checks the conditions of a deletion.
- * @param id the version that is to be deleted. @default the current object
- * @returns the version that the current object must still have
- * @throws S3Error
+ * @param id the version to delete, or undefined for the current object
+ * @returns the entry version that the object must still have when the deletion is committed
+ * @throws S3Error if a condition doesn't hold or the object doesn't exist
  */
 export async function versionToDelete(
   request: S3Request,
@@ -345,7 +418,10 @@ export async function versionToDelete(
   return { version }
 }
 
-/** The source of a copy. @throws S3Error */
+/**
+ * Parses the `x-amz-copy-source` header into a bucket, a key and an optional version ID.
+ * @throws S3Error if it is malformed
+ */
 export function copySourceOf(
   request: Pick<S3Request, 'http'>,
 ): ObjectAddress & { versionId?: string } {
@@ -368,6 +444,10 @@ export function copySourceOf(
   return { bucket, key, ...(versionId && { versionId }) }
 }
 
+/**
+ * Implements CopyObject. The copy keeps the source's metadata and tags unless the request replaces
+ * them, but never inherits its lock or ACL.
+ */
 export async function copyObject(request: S3Request): Promise<void> {
   const { buckets, bucket, key, call } = request
   checkKey(key)
@@ -417,7 +497,10 @@ export async function copyObject(request: S3Request): Promise<void> {
   })
 }
 
-/** A copy doesn't get the redirect of its source, only that of the request. */
+/**
+ * Returns the stored headers for a copy. The website redirect is taken from the request and never
+ * inherited from the source.
+ */
 function copiedHeaders(
   source: ObjectDetails['headers'],
   given: ObjectDetails['headers'],
@@ -427,8 +510,10 @@ function copiedHeaders(
 }
 
 /**
- * A copy has the checksum of its source. If the request names another algorithm, the bytes are read once.
- * @param open opens the source, whose content must be the described one
+ * Computes a new checksum for a copy if the request asks for one that the source doesn't have,
+ * which requires reading the data once. Otherwise returns an empty object, so that the copy keeps
+ * the source's checksum.
+ * @param open opens the source, which must not have changed since it was looked up
  */
 async function checksumOfCopy(
   request: S3Request,
@@ -450,7 +535,10 @@ async function checksumOfCopy(
   }
 }
 
-/** Whether the copy gets new metadata instead of that of its source. */
+/**
+ * Checks whether the request replaces the copy's metadata or tags instead of taking them from the
+ * source.
+ */
 function directive(request: S3Request, subject: 'metadata' | 'tagging'): boolean {
   const header = `x-amz-${subject}-directive`
   const value = headerOf(request, header)?.toUpperCase() ?? 'COPY'
@@ -459,9 +547,9 @@ function directive(request: S3Request, subject: 'metadata' | 'tagging'): boolean
 }
 
 /**
- * Finds the source of a copy, and tells the client its version.
- * @returns the source also as `earlier`, if it isn't the current object
- * @throws S3Error
+ * Looks up the source of a copy, and reports its version ID in the response headers.
+ * @returns the source, which is also returned as `earlier` if it is not the current version
+ * @throws S3Error if the source doesn't exist or doesn't meet the request's conditions
  */
 export async function findSource(
   request: S3Request,
@@ -476,7 +564,10 @@ export async function findSource(
   return { source, earlier }
 }
 
-/** @throws S3Error unless the source meets the conditions of the request */
+/**
+ * Evaluates the request's `x-amz-copy-source-if-*` conditions against the source.
+ * @throws S3Error PreconditionFailed if one of them doesn't hold
+ */
 function checkSource(request: S3Request, { details, modifiedMs }: StoredObject): void {
   const names = ['if-match', 'if-none-match', 'if-modified-since', 'if-unmodified-since']
   const conditions = names.flatMap((name) => {

@@ -1,15 +1,23 @@
-/** The parts with which an object was uploaded. Pure. */
+/**
+ * Reconstructs the parts of an object that was created by a multipart upload. This module is pure.
+ */
 
 import type { ObjectDetails } from '../../drive/index.js'
 import type { ByteRange } from '../http/ranges.js'
 
 export interface ObjectPart extends ByteRange {
-  /** Counts from 1 without gaps, whatever numbers the upload has used. */
+  /**
+   * The part number. Parts are numbered consecutively from 1, regardless of the numbers used during
+   * the upload.
+   */
   number: number
   checksum: ObjectDetails['checksum']
 }
 
-/** Empty for an object that was stored with one request. */
+/**
+ * Returns the byte range and checksum of each part of an object. The list is empty if the object
+ * was uploaded in a single request.
+ */
 export function partsOf({ partSizes = [], checksum }: ObjectDetails): ObjectPart[] {
   const parts: ObjectPart[] = []
   let offset = 0

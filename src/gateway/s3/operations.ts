@@ -1,4 +1,22 @@
-/** The list of all operations of S3 that exist here, and which request means which. */
+/**
+ * The table of all supported S3 operations, and the dispatch from a request to one of them.
+ *
+ * S3 has no URL per operation. An operation is identified by the HTTP method, by the target (the
+ * service, a bucket or an object), and by a selector, which is a query parameter such as `uploads`
+ * or a header such as `x-amz-copy-source`. The first operation in the table whose selector is
+ * present wins, and the one without a selector is the fallback. The order therefore matters:
+ * UploadPart comes before CopyObject, because copying a part uses both selectors.
+ *
+ * Only parts of the request that every signature covers may act as selectors. Otherwise someone
+ * could turn a signed request into a different operation.
+ *
+ * Dispatch also rejects requests that ask for unsupported features, because such a request could
+ * otherwise run as the fallback operation and do something that the client didn't intend. Requests
+ * that are invalid in S3 itself get the error that AWS would send rather than NotImplemented.
+ *
+ * Each entry also declares the permission that it requires (`verb`) and, if a bucket policy can
+ * make it public, the corresponding policy `action`.
+ */
 import type { HttpCall } from '../http/http.js'
 import { ACL_OPERATIONS } from './acl-operations.js'
 import {
@@ -290,7 +308,7 @@ export const OPERATIONS: readonly S3Operation[] = [
   },
 ]
 
-/** The operations by what they are about, and then by their method. */
+/** The operations, indexed by target and then by HTTP method. */
 const OPERATIONS_ON = {
   service: byMethod('service'),
   bucket: byMethod('bucket'),
@@ -304,7 +322,10 @@ function byMethod(on: S3Operation['on']): Map<string, S3Operation[]> {
 
 const HEADER_BYTES_MAX = 8192
 
-/** Browsers send it without a signature, with the parameters of the request that follows. */
+/**
+ * The CORS preflight operation. Browsers send it unsigned, with the query parameters of the request
+ * that will follow.
+ */
 const PREFLIGHT: S3Operation = {
   name: 'Preflight',
   method: 'OPTIONS',
@@ -313,7 +334,10 @@ const PREFLIGHT: S3Operation = {
   run: preflight,
 }
 
-/** @throws S3Error if there is no such operation, or the request asks for a feature that doesn't exist here */
+/**
+ * Returns the S3 operation that a request invokes.
+ * @throws S3Error if there is no such operation, or the request uses an unsupported feature
+ */
 export function operationOf(
   { request, query }: HttpCall,
   { bucket, key }: ObjectAddress,
@@ -329,7 +353,8 @@ export function operationOf(
   if (here === undefined)
     throw errorWith('MethodNotAllowed', { Method: method, ResourceType: 'SERVICE' })
   const hasQuery = query.size > 0
-  // Only what every signature covers may choose the operation: a sub-resource, or a header of Amazon.
+  // Only something that every signature covers may select the operation: a sub-resource or an
+  // `x-amz-` header.
   const isGiven = (selector: string) =>
     selector.startsWith('x-amz-')
       ? headers[selector] !== undefined
@@ -343,7 +368,11 @@ export function operationOf(
   return found
 }
 
-/** @throws S3Error for requests that mean nothing in S3. `NotImplemented` would be the wrong answer to them */
+/**
+ * Rejects requests that are invalid in S3 itself, for which `NotImplemented` would be the wrong
+ * error.
+ * @throws S3Error with the code that AWS uses for such a request
+ */
 function refuseNonsense(
   method: string,
   on: S3Operation['on'],

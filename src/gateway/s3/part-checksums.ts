@@ -1,9 +1,9 @@
-/** The checksum of an object that was uploaded in parts, calculated from those of the parts. */
+/** Computes the checksum of a multipart object from the checksums of its parts. */
 
 import type { ObjectDetails } from '../../drive/index.js'
 import { checksumOf, isChecksum } from './checksums.js'
 
-/** The polynomials, with the bits in reverse order. */
+/** Width and bit-reversed polynomial of each CRC algorithm. */
 const CRCS: Readonly<Record<string, { width: bigint; polynomial: bigint }>> = {
   crc32: { width: 32n, polynomial: 0xedb88320n },
   crc32c: { width: 32n, polynomial: 0x82f63b78n },
@@ -17,8 +17,10 @@ interface Part {
 }
 
 /**
- * Returns undefined unless the parts have checksums from which it follows.
- * @param isComposite S3 also has checksums of the checksums. Others than CRCs can only be calculated in this way
+ * Combines the checksums of the parts into a checksum of the object. Returns undefined if the
+ * parts' checksums don't allow that.
+ * @param isComposite whether to compute a checksum of the part checksums instead of the full data.
+ *   For algorithms other than CRCs, this is the only option
  */
 export async function checksumOfParts(
   parts: readonly Part[],
@@ -49,7 +51,10 @@ export async function checksumOfParts(
   return { algorithm, value: Buffer.from(hex, 'hex').toString('base64'), isComposite }
 }
 
-/** `x` to this power, modulo the polynomial. To multiply a CRC by it appends as many zero bits. */
+/**
+ * Returns `x` raised to `exponent`, modulo the polynomial. Multiplying a CRC by the result is
+ * equivalent to appending that many zero bits.
+ */
 function powerOfX(exponent: bigint, width: bigint, polynomial: bigint): bigint {
   let result = 1n << (width - 1n)
   let square = 1n << (width - 2n)

@@ -1,6 +1,7 @@
 /**
- * Reads a bucket policy. Only statements that allow something to everybody can be enforced, so a policy with any other
- * part is refused whole. Pure. Source: the IAM JSON policy reference of AWS.
+ * Parses a bucket policy. Only statements that allow an action for everyone can be enforced, so a
+ * policy that contains anything else is rejected entirely. This module is pure. Source: the AWS IAM
+ * JSON policy reference.
  */
 import * as z from 'zod/mini'
 import {
@@ -11,9 +12,12 @@ import {
 } from '../../metadata/index.js'
 import { S3Error } from './errors.js'
 
-/** As at AWS. */
+/** Maximum size of a policy document, the same as on AWS. */
 const POLICY_BYTES_MAX = 20 * 1024
-/** For all patterns together. Several actions with the same resources multiply them. */
+/**
+ * Maximum total size of all key patterns. A resource counts once for each action that it is
+ * combined with.
+ */
 const PATTERNS_BYTES_MAX = 128 * 1024
 const ON_BUCKET: readonly PublicAction[] = [
   'ListBucket',
@@ -21,14 +25,14 @@ const ON_BUCKET: readonly PublicAction[] = [
   'GetBucketLocation',
 ]
 
-/** The policy language allows a single value instead of each list. */
+/** Returns a schema for a list. The policy language allows a single value in place of any list. */
 const listOf = <T extends z.ZodMiniType>(item: T) =>
   z.pipe(
     z.transform((value) => (value === undefined || Array.isArray(value) ? value : [value])),
     z.array(item, 'is missing'),
   )
 
-/** An object that has no other fields. */
+/** Returns a schema for an object that rejects unknown fields. */
 const only = <T extends z.core.$ZodLooseShape>(shape: T) =>
   z.strictObject(shape, {
     error: (issue) =>
@@ -57,12 +61,15 @@ const STATEMENT = only({
 const POLICY = only({
   Version: z.optional(z.enum(['2012-10-17', '2008-10-17'], 'must be "2012-10-17"')),
   Id: z.optional(TEXT),
-  // MinIO's programs write it like this.
+  // MinIO's tools use this spelling.
   ID: z.optional(TEXT),
   Statement: listOf(STATEMENT),
 })
 
-/** Returns what the policy grants, without duplicates. @throws S3Error `MalformedPolicy` */
+/**
+ * Parses a bucket policy and returns its grants, without duplicates.
+ * @throws S3Error `MalformedPolicy` if the policy is invalid or unsupported
+ */
 export function grantsOfPolicy(text: string, bucket: string): PublicGrant[] {
   if (Buffer.byteLength(text) > POLICY_BYTES_MAX) throw refused('It is larger than 20 KiB')
   const { data, error } = POLICY.safeParse(jsonOf(text))
@@ -77,7 +84,10 @@ export function grantsOfPolicy(text: string, bucket: string): PublicGrant[] {
   throw refused('It has too many resources')
 }
 
-/** `NotPrincipal` explains more than the `Principal` that is then missing. */
+/**
+ * Checks whether a validation issue is an unknown field. These are reported first, because an
+ * unsupported `NotPrincipal` explains more than the missing `Principal` does.
+ */
 function isUnknownField({ code }: z.core.$ZodIssue): boolean {
   return code === 'unrecognized_keys'
 }
@@ -98,7 +108,7 @@ function grantsOf(statement: z.infer<typeof STATEMENT>, bucket: string): PublicG
   const prefixes = prefixesOf(statement.Condition)
   const grants = actions.flatMap((action) => {
     if (prefixes !== undefined && !action.startsWith('ListBucket')) {
-      // Such a request has no prefix, so it never meets the condition.
+      // Requests other than listings have no prefix, so they can never meet the condition.
       return []
     }
     const patterns = !ON_BUCKET.includes(action) ? keys : hasBucket ? (prefixes ?? ['*']) : []
@@ -118,7 +128,9 @@ function actionOf(name: string): PublicAction {
   throw refused(`The action ${name} can't be public. These can: ${all}`)
 }
 
-/** The pattern of the keys. Undefined for the bucket itself. */
+/**
+ * Returns the key pattern of a resource ARN, or undefined if the ARN refers to the bucket itself.
+ */
 function keysOf(resource: string, bucket: string): string | undefined {
   const arn = `arn:aws:s3:::${bucket}`
   if (resource === arn) return undefined
@@ -127,7 +139,7 @@ function keysOf(resource: string, bucket: string): string | undefined {
   throw refused(`The resource ${resource} is not ${arn} or below it`)
 }
 
-/** Undefined without a condition. */
+/** Returns the prefix patterns of a statement's condition, or undefined if it has no condition. */
 function prefixesOf(condition: z.infer<typeof STATEMENT>['Condition']): string[] | undefined {
   const equal = condition?.StringEquals?.['s3:prefix']
   const like = condition?.StringLike?.['s3:prefix']

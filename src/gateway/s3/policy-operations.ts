@@ -1,4 +1,4 @@
-/** The policy of a bucket. */
+/** S3 operations that get, set and delete the policy of a bucket. */
 import { isDeepStrictEqual } from 'node:util'
 import { type BucketPolicy, NO_PUBLIC_ACCESS } from '../../metadata/index.js'
 import { send } from '../http/http.js'
@@ -9,7 +9,10 @@ import { grantsOfPolicy } from './policy-document.js'
 import { readText, type S3Operation, type S3Request, sendEmpty, sendXml } from './request.js'
 
 const ON_POLICY = { on: 'bucket', selector: 'policy' } as const
-/** The other actions only go with these, and would make the lines of the audit log long. */
+/**
+ * Matches the grants that are written to the audit log. The other actions only accompany these, and
+ * would make the log lines too long.
+ */
 const AUDITED = /^(\w+Object|ListBucket) /
 
 export const POLICY_OPERATIONS: readonly S3Operation[] = [
@@ -58,7 +61,8 @@ async function setPolicy(request: S3Request, policy: BucketPolicy): Promise<void
     grants.map(({ action, pattern }) => `${action} ${pattern}`).sort(),
   )
   call.subject = wanted!.filter((grant) => AUDITED.test(grant)).join(', ')
-  // Apps set their policy at each start. With a limited key, that succeeds as long as it changes nothing.
+  // Some apps set their policy on every start. With a restricted key, this succeeds as long as the
+  // policy is unchanged.
   if (!isDeepStrictEqual(before, wanted)) checkAdmin(request, 'change the policy of a bucket')
   if (isAdmin(request)) await buckets.public.set(bucket, { policy }, call.options)
   sendEmpty(request, 204)

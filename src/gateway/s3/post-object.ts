@@ -1,4 +1,8 @@
-/** Stores objects that browsers send with an HTML form. The holder of a key has signed what the form may contain, unless anybody may upload. */
+/**
+ * Stores objects that browsers upload with an HTML form (PostObject). Unless the bucket allows
+ * anonymous uploads, the form must include a policy, signed with an access key, that restricts its
+ * contents.
+ */
 
 import { pathOfObject } from '../../drive/index.js'
 import { requestBody } from '../http/body.js'
@@ -21,7 +25,7 @@ import { tagsOfTagging } from './tags.js'
 import { refuseDemands } from './unsupported.js'
 import { sendVersion } from './version-operations.js'
 
-/** The fields that mean the same as a header of PutObject. */
+/** Matches the form fields that are equivalent to PutObject headers. */
 const HEADERS =
   /^(content-(type|disposition|encoding|language|md5)|cache-control|expires|x-amz-(acl|meta-.+|tagging|storage-class|object-lock-.+|checksum-.+|website-redirect-location))$/
 
@@ -29,10 +33,14 @@ const SIGNING = ['x-amz-algorithm', 'x-amz-credential', 'x-amz-date', 'policy', 
 const SIGNING_V2 = ['awsaccesskeyid', 'signature', 'policy']
 
 export interface PostForm extends FormStart {
-  /** Frees the connection. */
+  /** Stops reading the request body, which releases the connection. */
   end(): Promise<void>
 }
 
+/**
+ * Checks whether the request is a form upload: a `multipart/form-data` POST to a path with at most
+ * one segment.
+ */
 export function isPostForm({ request, path }: HttpCall): boolean {
   const { 'content-type': type = '' } = request.headers
   return (
@@ -40,7 +48,7 @@ export function isPostForm({ request, path }: HttpCall): boolean {
   )
 }
 
-/** Reads the fields before the file. */
+/** Reads a form's fields up to the start of its file. The caller must call `end` on the result. */
 export async function readForm({ request }: HttpCall): Promise<PostForm> {
   const source = requestBody(request)
   try {
@@ -52,15 +60,21 @@ export async function readForm({ request }: HttpCall): Promise<PostForm> {
   }
 }
 
+/** Checks whether the form uses Signature Version 2. */
 export function isFormV2({ fields }: PostForm): boolean {
   return !fields.has('x-amz-algorithm') && (fields.has('awsaccesskeyid') || fields.has('signature'))
 }
 
+/** Checks whether the form has any signature or policy field. A form without them is anonymous. */
 export function isSignedForm({ fields }: PostForm): boolean {
   return [...SIGNING, ...SIGNING_V2].some((name) => fields.has(name))
 }
 
-/** Returns the id of the key that has signed the form. The scope of version 2 is empty. @throws S3Error */
+/**
+ * Returns the access key ID and scope that the form claims to be signed with. The scope is empty
+ * for Signature Version 2.
+ * @throws S3Error if a signature field is missing or malformed
+ */
 export function claimOfForm(form: PostForm): Pick<Claim, 'accessKeyId' | 'scope'> {
   const { fields } = form
   const needed = isFormV2(form) ? SIGNING_V2 : SIGNING
@@ -82,7 +96,10 @@ function missingField(name: string): S3Error {
   return invalidArgument(name, '', why)
 }
 
-/** @throws S3Error unless this key has signed the policy */
+/**
+ * Verifies the signature of a form's policy.
+ * @throws S3Error SignatureDoesNotMatch if the policy was not signed with this key
+ */
 export function verifyForm(
   form: PostForm,
   { id: accessKeyId, secret }: { id: string; secret: string },
@@ -103,12 +120,16 @@ export function verifyForm(
   })
 }
 
+/**
+ * Implements PostObject. It checks the form against its policy, stores the file, and responds with
+ * the redirect or status that the form asks for.
+ */
 export async function postObject(request: S3Request, form: PostForm): Promise<void> {
   const { buckets, bucket, call, http, publicCalls } = request
   const { fileName, file } = form
   const fields = new Map([...form.fields, ['bucket', bucket]])
   const key = (fields.get('key') ?? '').replace(/\$\{filename\}/g, () => fileName)
-  // As at AWS, the policy is about the key that the object gets.
+  // As on AWS, the policy applies to the final key, after `${filename}` has been substituted.
   if (fields.has('key')) fields.set('key', key)
   const size = isSignedForm(form)
     ? checkPolicy(fields.get('policy')!, fields, request.clock.now())
@@ -146,7 +167,11 @@ export async function postObject(request: S3Request, form: PostForm): Promise<vo
   answer(request, fields, { key, etag })
 }
 
-/** The fields of the form replace the headers, which describe the form and not the object. @throws S3Error */
+/**
+ * Replaces the request headers with the equivalent form fields, because the original headers
+ * describe the form rather than the object.
+ * @throws S3Error if a field is invalid or asks for an unsupported feature
+ */
 function useFields(
   headers: HttpCall['request']['headers'],
   fields: ReadonlyMap<string, string>,

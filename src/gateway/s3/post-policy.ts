@@ -1,15 +1,19 @@
-/** The policy of a form: which fields and which file the holder of a key has allowed. Pure. */
+/**
+ * Evaluates the policy of a form upload, which specifies the fields and file sizes that the signer
+ * allows. This module is pure.
+ */
 import { S3Error } from './errors.js'
 
-/** These fields need no condition. */
+/** Matches the fields that don't have to be covered by a condition. */
 const FREE = /^(x-amz-signature|signature|awsaccesskeyid|file|policy|x-ignore-.*)$/
 const WITH_ZONE = /^[\d-]+T[\d:.]+(Z|[+-]\d\d:?\d\d)$/
 
 /**
- * @param policy as it was signed, in base64
- * @param fields by their names in lower case, with the bucket
- * @returns the sizes that the file may have
- * @throws S3Error unless the policy allows each of the fields
+ * Checks the fields of a form against its policy.
+ * @param policy the policy as it was signed, in base64
+ * @param fields the form fields by lower-case name, including the bucket
+ * @returns the allowed size range of the file
+ * @throws S3Error if the policy is invalid, has expired, or doesn't allow one of the fields
  */
 export function checkPolicy(
   policy: string,
@@ -38,16 +42,16 @@ export function checkPolicy(
 
 interface FieldCondition {
   isPrefix: boolean
-  /** With a `$` before its name. */
+  /** The field name, prefixed with `$`. */
   field: string
   value: string
-  /** How errors show the condition. */
+  /** The condition as it is shown in error messages. */
   text: string
 }
 
 function isMet({ isPrefix, value }: FieldCondition, name: string, found: string): boolean {
   if (!isPrefix) return found === value
-  // Browsers use the last of several types, so each one must be allowed.
+  // Browsers use the last of several content types, so each of them must be allowed.
   const all = name === 'content-type' ? found.split(',').map((type) => type.trim()) : [found]
   return all.every((each) => each.startsWith(value))
 }
@@ -93,7 +97,7 @@ function parse(policy: string): { expiresMs: number; conditions: unknown[] } {
   if (unexpected !== undefined) throw invalid(`Unexpected: "${unexpected}"`)
   if (expiration === undefined) throw invalid('Policy missing expiration.')
   if (typeof expiration !== 'string') throw invalid()
-  // Without its zone, the time would be read in that of this machine.
+  // A time without a time zone would be interpreted in this machine's zone.
   const expiresMs = WITH_ZONE.test(expiration) ? Date.parse(expiration) : Number.NaN
   if (Number.isNaN(expiresMs)) throw invalid(`Invalid 'expiration' value: '${expiration}'`)
   if (conditions === undefined) throw invalid('Policy missing conditions.')

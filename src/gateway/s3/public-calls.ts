@@ -1,6 +1,7 @@
 /**
- * Requests that rely on what a bucket allows everybody: those without a signature, and those of keys for other folders.
- * They never reach versions, tags, locks or the source of a copy.
+ * Authorises requests that rely on a bucket's public access: unsigned requests, and requests whose
+ * access key is restricted to other folders. Public access never extends to versions, tags, locks
+ * or the source of a copy.
  */
 import { LRUCache } from 'lru-cache'
 import { DpsError } from '../../base/index.js'
@@ -24,30 +25,42 @@ interface Asking {
   key: string
 }
 
-/** What a request wants to do. */
+/** The access that a request needs. */
 export interface Wanted extends Omit<PathUse, 'isScoped'> {
-  /** Undefined: the operation is never public. */
+  /**
+   * The policy action that would allow the request, or undefined if the operation can never be
+   * public.
+   */
   action: PublicAction | undefined
   /** The keys of the objects, or the prefix of a listing. */
   keys: readonly string[]
-  /** What an access key needs for it. Empty: it only needs to see the bucket. */
+  /**
+   * The paths for which an access key needs permission. If empty, the key only has to be able to
+   * see the bucket.
+   */
   paths: readonly string[]
 }
 
-/** Public changes from one address in a minute. */
+/** Maximum number of changes per minute that one network address may make through public access. */
 const CHANGES_MAX = 1200
-/** In a bucket that is a folder, each level of a key takes an entry. */
+/**
+ * Maximum depth of the key of a public upload. In a bucket that is a folder, each level of a key
+ * creates an entry.
+ */
 const KEY_LEVELS_MAX = 32
 const ADDRESSES_MAX = 10_000
 const NEVER_PUBLIC = /^x-amz-(copy-source|tagging$|object-lock-|bypass-governance-retention$)/
-/** The answer to these tells something about the stored object. */
+/** Matches conditional headers whose outcome reveals information about the stored object. */
 const CONDITIONS = /^(x-amz-)?if-match/
 
-/** The public uploads to one bucket that run on this node. */
+/** Byte counts of the public uploads to one bucket that are in progress on this node. */
 interface Arrivals {
   calls: number
   receivedBytes: number
-  /** The part of `receivedBytes` whose calls have ended. The state has counted those that were stored. */
+  /**
+   * The portion of `receivedBytes` that belongs to finished calls. Any of it that was stored is
+   * already counted in the replicated state.
+   */
   endedBytes: number
 }
 
@@ -57,6 +70,10 @@ interface PublicCall {
   upload?: { room: Room; arrivals: Arrivals; endedBefore: number; ownBytes: number }
 }
 
+/**
+ * Authorises S3 calls and tracks those that use public access. It enforces their rate limit and
+ * upload quota, and cancels them if access is revoked.
+ */
 export class PublicCalls {
   readonly #buckets: Pick<Buckets, 'public' | 'object'>
   readonly #isPublicBucket: (name: string) => boolean
@@ -75,8 +92,10 @@ export class PublicCalls {
   }
 
   /**
-   * Names the paths of the call, and lets it use the rights of everybody if its own are not enough. Call {@link leave} at its
-   * end. @throws PERMISSION_DENIED, RESOURCE_EXHAUSTED
+   * Authorises a call for its paths, falling back on the bucket's public access if the caller's own
+   * permissions are insufficient. The caller must call {@link leave} when the call ends.
+   * @throws PERMISSION_DENIED if neither allows the request
+   * @throws RESOURCE_EXHAUSTED if a limit on public changes is exceeded
    */
   async authorise(request: Asking, wanted: Wanted): Promise<void> {
     const { call, bucket } = request
@@ -86,7 +105,8 @@ export class PublicCalls {
       !isAnonymous(principal) &&
       canSee(principal, `/${bucket}`) &&
       [...sources, ...paths].every((path) => mayUse(principal, path))
-    // For anonymous callers the quorum is asked, because another node may have just made the bucket public.
+    // For anonymous callers, do a quorum read, because another node may have just made the bucket
+    // public.
     const mayBePublic =
       !hasOwnRights &&
       action !== undefined &&
@@ -103,6 +123,7 @@ export class PublicCalls {
     await this.#beginUpload(this.#running.get(call)!)
   }
 
+  /** Stops tracking a call that has ended. It does nothing if the call isn't tracked. */
   leave(call: ApiCall): void {
     const { request, upload } = this.#running.get(call) ?? {}
     if (request === undefined) return
@@ -116,7 +137,10 @@ export class PublicCalls {
     this.#unhook = undefined
   }
 
-  /** Ends the bytes of a public upload with an error as soon as it and those beside it exceed the room. */
+  /**
+   * Wraps the data of a public upload so that it throws as soon as this upload and the concurrent
+   * ones together exceed the available space. Other calls get `source` unchanged.
+   */
   within(call: ApiCall, source: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
     const upload = this.#running.get(call)?.upload
     if (upload === undefined) return source
@@ -131,7 +155,10 @@ export class PublicCalls {
     })()
   }
 
-  /** The read is linearizable, so a withdrawal holds on all nodes as soon as it is answered. */
+  /**
+   * Starts tracking a call, and checks whether public access allows it. The read is linearizable,
+   * so a revocation takes effect on all nodes as soon as it has been acknowledged.
+   */
   async #enter(request: Asking, wanted: Wanted): Promise<boolean> {
     const { call, bucket } = request
     const { public: buckets } = this.#buckets
@@ -166,7 +193,7 @@ export class PublicCalls {
     if (rights.access.objectAclsSince === 0 && !allows('ListBucket')) return false
     const options = { ...call.options, stale: true }
     const object = await this.#buckets.object(bucket, key, options)
-    // Who may list the key may also learn that it is missing.
+    // A caller who may list the key may also learn that it doesn't exist.
     return object === undefined ? allows('ListBucket') : rights.hasPublicAcl(object)
   }
 
@@ -181,7 +208,7 @@ export class PublicCalls {
 
   async #beginUpload(running: PublicCall): Promise<void> {
     const { bucket, call } = running.request
-    // The parts are counted already.
+    // The parts have already been counted.
     if (call.name === 'S3/CompleteMultipartUpload') return
     const arrivals = this.#arrivals.get(bucket) ?? { calls: 0, receivedBytes: 0, endedBytes: 0 }
     this.#arrivals.set(bucket, arrivals)
@@ -193,7 +220,10 @@ export class PublicCalls {
   }
 }
 
-/** Programs that copy a bucket to a disk would write a key with `..` outside of the prefix that is open for uploads. */
+/**
+ * Rejects keys of public uploads that are too deep or contain a `..` segment. A client that copies
+ * the bucket to a disk would write a key with `..` outside the prefix that is open for uploads.
+ */
 function checkPublicKey(key: string): void {
   const names = key.split(/[/\\]/)
   if (!names.includes('..') && names.length <= KEY_LEVELS_MAX) return

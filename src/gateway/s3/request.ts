@@ -1,4 +1,7 @@
-/** One request of S3: its bucket, key and parameters, and the forms of its answers. */
+/**
+ * The representation of an S3 request, with helpers that read its bucket, key, parameters and body
+ * and that send its response.
+ */
 
 import type { Clock } from '../../base/index.js'
 import type { Buckets } from '../../drive/index.js'
@@ -16,11 +19,14 @@ import type { PublicCalls } from './public-calls.js'
 
 const NAMESPACE = 'http://s3.amazonaws.com/doc/2006-03-01/'
 const GRANTEE = '<Grantee xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance" xsi:type='
-/** Enough to delete 1,000 objects with the longest keys. */
+/**
+ * Maximum size of an XML request body. It is enough to delete 1,000 objects with keys of maximum
+ * length.
+ */
 const XML_BYTES_MAX = 4 * 1024 * 1024
 
 export interface S3Components {
-  /** The cluster's time. */
+  /** The cluster's clock. */
   clock: Pick<Clock, 'now' | 'confirmedNow'>
   buckets: Buckets
   transfer: ByteTransfer
@@ -28,9 +34,9 @@ export interface S3Components {
 }
 
 export interface ObjectAddress {
-  /** Empty if the request is about all buckets. */
+  /** The bucket name, or empty for a service-level request such as ListBuckets. */
   bucket: string
-  /** Empty if the request is about the bucket. */
+  /** The object key, or empty for a request on the bucket itself. */
   key: string
 }
 
@@ -45,18 +51,30 @@ export interface S3Operation {
   readonly name: string
   readonly method: string
   readonly on: 'service' | 'bucket' | 'object'
-  /** The parameter or header that selects this operation among those with the same method. */
+  /**
+   * The query parameter or header that distinguishes this operation from others with the same
+   * method.
+   */
   readonly selector?: string
   readonly verb: Verb
   readonly audit?: AuditKind
-  /** What a policy must grant so that anybody may send it. Undefined: it is never public. */
+  /**
+   * The action that a bucket policy must grant to make this operation public. If undefined, it can
+   * never be public.
+   */
   readonly action?: PublicAction
-  /** Further parameters of a PUT, POST or DELETE. Others are refused: see `unsupported.ts`. */
+  /**
+   * Additional query parameters that a PUT, POST or DELETE accepts. Any others are rejected; see
+   * `unsupported.ts`.
+   */
   readonly parameters?: readonly string[]
   run(request: S3Request): Promise<void>
 }
 
-/** Splits `/bucket/key`. @throws S3Error */
+/**
+ * Splits a URL path of the form `/bucket/key` into the decoded bucket name and key.
+ * @throws S3Error InvalidURI if the percent-encoding is invalid
+ */
 export function targetOf(path: string): ObjectAddress {
   const [, bucket = '', key = ''] = /^\/([^/]*)(?:\/(.*))?$/s.exec(path) ?? []
   try {
@@ -66,7 +84,10 @@ export function targetOf(path: string): ObjectAddress {
   }
 }
 
-/** The address of an object of the request's bucket, in the style that the request has used. */
+/**
+ * Returns the URL of an object in the request's bucket, in the same style (path or virtual-hosted)
+ * as the request.
+ */
 export function locationOf({ http, bucket, key: asked }: S3Request, key: string): string {
   const inPath = targetOf(http.path)
   const start = inPath.bucket === bucket && inPath.key === asked ? `/${bucket}` : ''
@@ -76,7 +97,10 @@ export function locationOf({ http, bucket, key: asked }: S3Request, key: string)
 
 export const PARTS_MAX = 10_000
 
-/** The number of the part that the request is about. @throws S3Error */
+/**
+ * Returns the request's `partNumber` parameter.
+ * @throws S3Error unless it is an integer from 1 to 10,000
+ */
 export function partNumberOf({ http }: Pick<S3Request, 'http'>): number {
   const number = http.query.get('partNumber') ?? ''
   if (/^\d{1,5}$/.test(number) && Number(number) >= 1 && Number(number) <= PARTS_MAX) {
@@ -88,27 +112,32 @@ export function partNumberOf({ http }: Pick<S3Request, 'http'>): number {
   )
 }
 
-/** The first value of a header. */
+/** Returns the first value of a request header. */
 export function headerOf({ http }: Pick<S3Request, 'http'>, name: string): string | undefined {
   const value = http.request.headers[name]
   return Array.isArray(value) ? value[0] : value
 }
 
+/** Sends an XML response with the root element `name` in the S3 namespace. */
 export function sendXml({ http }: S3Request, name: string, fields: XmlFields, status = 200): void {
-  // Programs read the type of a grantee, the only attribute that S3 has.
+  // Clients read the grantee's type, which is the only XML attribute in S3 responses.
   const text = xmlDocument(name, NAMESPACE, fields)
     .replace('<Grantee><ID>', `${GRANTEE}"CanonicalUser"><ID>`)
     .replace('<Grantee><URI>', `${GRANTEE}"Group"><URI>`)
   send(http.response, status, 'application/xml', text)
 }
 
+/** Sends a response without a body. */
 export function sendEmpty({ http }: S3Request, status: number): void {
   http.response.statusCode = status
   if (status !== 204) http.response.setHeader('content-length', 0)
   endEarly(http.request, http.response)
 }
 
-/** Passes the checked body to `work`. @param checksum calculated if the client has sent none */
+/**
+ * Passes the request body to `work`. The body is verified as it is read.
+ * @param checksum the algorithm to compute if the client sends no checksum
+ */
 function withBody<T>(
   request: S3Request,
   work: (body: ObjectBody) => Promise<T>,
@@ -123,7 +152,11 @@ function withBody<T>(
   })
 }
 
-/** Like {@link withBody}, for the bytes of an object. @throws S3Error if the client doesn't say how many it sends */
+/**
+ * Passes the body of an object or part to `work`, as {@link withBody} does, but requires its length
+ * to be declared.
+ * @throws S3Error if an HTTP/1 request has neither `Content-Length` nor `Transfer-Encoding`
+ */
 export function withObject<T>(
   request: S3Request,
   work: (body: ObjectBody) => Promise<T>,
@@ -139,13 +172,19 @@ export function withObject<T>(
   return withBody(request, work, checksum)
 }
 
-/** Reads a body of XML. Undefined if it is empty. @throws S3Error */
+/**
+ * Reads and parses an XML request body. Returns undefined if the body is empty.
+ * @throws S3Error if it is too large or malformed
+ */
 export async function readXml(request: S3Request, root: string): Promise<XmlElement | undefined> {
   const text = await readText(request)
   return text === '' ? undefined : xmlOf(text, root)
 }
 
-/** @throws S3Error */
+/**
+ * Reads and verifies the whole request body, and returns it as text.
+ * @throws S3Error if it is larger than 4 MiB or fails verification
+ */
 export async function readText(request: S3Request): Promise<string> {
   if (request.signing.claim.payload.startsWith('STREAMING-UNSIGNED')) {
     throw new S3Error('InvalidRequest', 'The value of x-amz-content-sha256 header is invalid.')
@@ -160,7 +199,10 @@ export async function readText(request: S3Request): Promise<string> {
   })
 }
 
-/** @throws S3Error */
+/**
+ * Parses an XML document whose root element is `root`.
+ * @throws S3Error MalformedXML if parsing fails
+ */
 export async function xmlOf(text: string, root: string): Promise<XmlElement> {
   try {
     return await parseXml(text, root)

@@ -1,4 +1,26 @@
-/** Finds the route of each S3 request, and who sends it. */
+/**
+ * The entry point of the S3 API. It recognises S3 requests, authenticates them, and builds the
+ * `Route` through which the HTTP server runs each one, so S3 calls get the same admission control,
+ * memory limits and audit log as all other calls.
+ *
+ * S3 can share a port with the node's API and the web app, and a bucket name can collide with their
+ * paths. Requests are therefore recognised mainly by their signature, form encoding or host name.
+ * Other unsigned requests are only considered if no other route matches. A request by the web app
+ * for one of its own scripts is never treated as S3, because an object served in its place would
+ * run with the user's session.
+ *
+ * A route is built per request, because it carries state: the signing key found during
+ * authentication is needed later to verify a chunked body. Building a route never throws. An
+ * invalid request gets a route that fails, so that the error is sent in S3's format.
+ *
+ * Signature Version 4 is always accepted, and Version 2 if it is enabled. A request without a
+ * signature runs as an anonymous caller. Paths are authorised in the handler rather than by the
+ * route, because the decision may depend on the bucket policy; see `PublicCalls`.
+ *
+ * Derived signing keys are cached, but permissions are not, so changes to a user take effect on the
+ * next request. Short secrets could be guessed, so failed signatures for them are rate limited like
+ * passwords.
+ */
 
 import { raceSignal, withDeadline } from '../../base/index.js'
 import { BUCKET_NAME, pathOfObject } from '../../drive/index.js'
@@ -70,18 +92,24 @@ export interface S3ApiInit extends VirtualHostsInit {
   allowsSignatureV2: boolean
 }
 
-/** The key in the settings may have a shorter secret, which a person has probably chosen. */
+/**
+ * Minimum length of a secret that is considered unguessable. The key in the settings may have a
+ * shorter secret, which was probably chosen by hand.
+ */
 const UNGUESSABLE_CHARACTERS = 24
 
-/** Time for the fields of a form, which anybody may send. */
+/** Timeout for receiving the fields of a form, which arrive before the sender is authenticated. */
 const FORM_MS = 30_000
 
-/** The signing key that was last derived from an access key. */
+/**
+ * The signing key most recently derived from an access key, with the scope that it is valid for.
+ */
 interface KnownKey {
   scope: string
   signingKey: Buffer
 }
 
+/** Recognises and authenticates S3 requests, and creates the route for each one. */
 export class S3Api {
   readonly #components: S3ApiComponents
   readonly #allowsStaleReads: boolean
@@ -98,15 +126,16 @@ export class S3Api {
     this.#publicCalls = new PublicCalls(components)
   }
 
-  /** Whether a request on the port of the node's API comes from an S3 program. */
+  /** Checks whether a request on the node's API port comes from an S3 client. */
   accepts(http: HttpCall): boolean {
     if (isScriptOfOwnPage(http)) return false
     return isSigned(signedPartOf(http)) || isPostForm(http) || this.#hosts.namesBucket(http)
   }
 
   /**
-   * Whether a request that no route of the API matches is for a public bucket. Programs that ask for an object or a
-   * listing get the errors of S3 for other buckets too.
+   * Checks whether a request that matches no API route should be treated as an anonymous S3
+   * request. This applies to public buckets, and also to API clients that request an object or
+   * listing from any other bucket, so that they get S3 errors.
    */
   acceptsUnknown(http: HttpCall): boolean {
     const { path, query } = http
@@ -119,10 +148,14 @@ export class S3Api {
     return !mayBeForWebApp && (key !== undefined || query.size > 0)
   }
 
-  /** Always returns a route: for requests that mean nothing, one that answers with an error. */
+  /**
+   * Returns the route for an S3 request. For an invalid request, it returns a route that responds
+   * with an error.
+   */
   routeOf(http: HttpCall): Route {
     joinRepeated(http.request)
-    // Without the headers that `addPresigned` adds, because signature version 4 covers them as parameters.
+    // This excludes the headers that `addPresigned` adds, because Signature Version 4 covers them
+    // as query parameters.
     const signed = signedPartOf(http)
     if (http.query.size > 0) signed.headers = { ...signed.headers }
     const refusal = this.#hosts.refusalOf(http)
@@ -134,7 +167,7 @@ export class S3Api {
       if (isForBucket && isPostForm(http)) return this.#formRoute(target)
       return this.#route(signed, target, operationOf(http, target))
     } catch (error) {
-      // The error tells nothing about the cluster, so it needs no signature.
+      // The error reveals nothing about the cluster, so an unsigned request may see it too.
       return this.#failing(signed, error, isSigned(signed) ? 'read' : 'probe')
     }
   }
@@ -169,7 +202,7 @@ export class S3Api {
         signing = { claim, signingKey }
         return principal
       },
-      // The rights may depend on the policy of the bucket, which the handler reads.
+      // Permissions may depend on the bucket policy, which the handler reads.
       paths: () => [],
       handler: async (http, call) => {
         const publicCalls = this.#publicCalls
@@ -180,7 +213,7 @@ export class S3Api {
             await allowOrigin(request, http.request.method ?? '')
           }
           if (this.#hosts.mayNameBucket(http)) await this.#hosts.checkBucket(request)
-          // The keys of DeleteObjects are in its body.
+          // DeleteObjects authorises itself, because its keys are in the request body.
           if (name !== 'DeleteObjects') {
             await publicCalls.authorise(request, wantedBy(operation, target, http))
           }
@@ -205,7 +238,10 @@ export class S3Api {
     return { http, call, bucket, key, signing, publicCalls, clock, buckets, transfer, hashes }
   }
 
-  /** A form contains its signature, so its fields are read before anything else. */
+  /**
+   * Returns the route for a form upload. The signature is in the form, so the fields are read
+   * during authentication.
+   */
   #formRoute(target: ObjectAddress): Route {
     let form: PostForm
     let accessKeyId = ''
@@ -228,7 +264,7 @@ export class S3Api {
         this.#limited(key, http, () => verifyForm(form, key, signingKey))
         return this.#principalOf(key)
       },
-      // The key of the object is a field. The operation checks the rights for it.
+      // The object key is a form field, so the operation checks the permissions itself.
       paths: () => [],
       handler: async (http, call) => {
         const publicCalls = this.#publicCalls
@@ -246,7 +282,11 @@ export class S3Api {
     }
   }
 
-  /** @throws S3Error unless the request has a valid signature */
+  /**
+   * Verifies the request's signature, and returns the caller and the data needed to verify the
+   * body.
+   * @throws S3Error if the signature is invalid
+   */
   async #authenticate(
     http: HttpCall,
     request: SignedRequest,
@@ -271,7 +311,10 @@ export class S3Api {
     return { principal: this.#principalOf(key), claim, signingKey }
   }
 
-  /** Checks a signature. A short secret has the limit of passwords. An expired address is no guess. */
+  /**
+   * Runs a signature check. If the secret is short, failures are rate limited like password
+   * attempts. An expired URL doesn't count as a guess.
+   */
   #limited({ id, secret }: S3KeyWithSecret, { sender }: HttpCall, check: () => void): void {
     const isShort = secret.length < UNGUESSABLE_CHARACTERS
     const { limits } = this.#components
@@ -286,7 +329,7 @@ export class S3Api {
     admitted?.succeeded()
   }
 
-  /** @throws S3Error */
+  /** Throws an S3Error if Signature Version 2 is disabled. */
   #checkV2Allowed(): void {
     if (this.#allowsSignatureV2) return
     throw new S3Error(
@@ -296,7 +339,10 @@ export class S3Api {
     )
   }
 
-  /** @throws S3Error */
+  /**
+   * Looks up an access key by its ID.
+   * @throws S3Error InvalidAccessKeyId if it doesn't exist
+   */
   async #findKey(id: string): Promise<S3KeyWithSecret> {
     const key = await this.#components.s3Keys.find(id)
     if (key === undefined) throw errorWith('InvalidAccessKeyId', { AWSAccessKeyId: id })
@@ -311,19 +357,26 @@ export class S3Api {
     return signingKey
   }
 
-  /** Not cached, because the rights of a user's key change with those of the user. @throws S3Error */
+  /**
+   * Returns the principal for an access key. The result is not cached, because the permissions of a
+   * user's key follow those of the user.
+   * @throws S3Error InvalidAccessKeyId if the key no longer grants any access
+   */
   #principalOf(key: S3KeyWithSecret): Principal {
     const { id, user, createdAtMs } = key
     const rights = rightsOfS3Key(key, (name) => this.#components.people.user(name))
     if (rights === undefined) throw errorWith('InvalidAccessKeyId', { AWSAccessKeyId: id })
-    // The key in the settings has no record.
+    // The key from the settings has no stored record.
     const credential = createdAtMs === 0 ? undefined : { kind: 's3Key' as const, id, version: 0 }
     const name = user === undefined ? `s3 key ${id}` : `${user} (s3 key ${id})`
     return principalOfKey({ name, user, credential }, rights)
   }
 }
 
-/** The web app trusts the scripts of its own origin, so no object may be one: neither a public nor a presigned one. */
+/**
+ * Checks whether a same-origin page is loading a script or worker. The web app trusts scripts from
+ * its own origin, so an object must never be served as one, even if it is public or presigned.
+ */
 function isScriptOfOwnPage({ request: { headers } }: HttpCall): boolean {
   const isOwn = headers['sec-fetch-site'] === 'same-origin'
   return isOwn && /script|work/.test(String(headers['sec-fetch-dest']))
@@ -332,7 +385,7 @@ function isScriptOfOwnPage({ request: { headers } }: HttpCall): boolean {
 function memoryOf(operation: string): Pick<Route, 'requestBytes' | 'answerBytes'> {
   if (operation === 'PutObject') return {}
   if (operation.startsWith('List')) return { answerBytes: LISTING_BYTES }
-  // These may store bytes that are not in their body.
+  // These operations may store data that is not part of their request body.
   if (operation === 'CopyObject') return { requestBytes: () => UPLOAD_BYTES }
   if (operation === 'UploadPart')
     return { requestBytes: (bytes) => Math.min(bytes || UPLOAD_BYTES, UPLOAD_BYTES) }
@@ -341,7 +394,7 @@ function memoryOf(operation: string): Pick<Route, 'requestBytes' | 'answerBytes'
   return { requestBytes: xmlBytes }
 }
 
-/** For a body that no signature covers. */
+/** Returns placeholder signing data for a body that is not covered by a signature. */
 function unsigned(accessKeyId: string, payload: unknown = UNSIGNED): BodySigning {
   const claim = { accessKeyId, time: '', scope: '', signature: '', payload: `${payload}` }
   return { claim, signingKey: new Uint8Array(0) }
@@ -361,10 +414,16 @@ function wantedBy(operation: S3Operation, target: ObjectAddress, http: HttpCall)
   return { action, keys, paths, sources: sourcesOf(http), isRecursive: on === 'bucket' }
 }
 
-/** Operations that only need to see the bucket. CreateBucket checks for more if the bucket doesn't exist yet. */
+/**
+ * Operations that only require the bucket to be visible. CreateBucket checks for additional
+ * permissions if the bucket doesn't exist yet.
+ */
 const SEEING = ['HeadBucket', 'GetBucketLocation', 'CreateBucket']
 
-/** The paths that a request reads or changes. Empty: it only needs to see the bucket. */
+/**
+ * Returns the paths that a request reads or changes. The list is empty if the request only needs to
+ * see the bucket.
+ */
 function pathsOf(
   { on, name }: S3Operation,
   { bucket, key }: ObjectAddress,
@@ -382,7 +441,7 @@ function sourcesOf(http: HttpCall): string[] {
     const from = copySourceOf({ http })
     return [pathOfObject(from.bucket, from.key)]
   } catch {
-    // The operation reads the source in the same way, and refuses it.
+    // The operation parses the source in the same way, and will reject it.
     return []
   }
 }

@@ -1,4 +1,7 @@
-/** A port for S3 programs only. It has the certificate of the API, and its own list of machines that need no TLS. */
+/**
+ * A dedicated port for S3 clients. It uses the API's certificate, but has its own list of machines
+ * that may connect without TLS.
+ */
 
 import type { ServerResponse } from 'node:http'
 import type { SecureContextOptions } from 'node:tls'
@@ -20,10 +23,11 @@ export interface S3ListenerComponents {
 
 export interface S3ListenerInit extends ApiListenerInit, HttpServerInit {
   host: string
-  /** 0 takes a free port. */
+  /** The port to listen on, or 0 to pick a free one. */
   port: number
 }
 
+/** An HTTP server that treats every request as an S3 request. */
 export class S3Listener {
   readonly #listener: ApiListener
   readonly #host: string
@@ -51,20 +55,25 @@ export class S3Listener {
     )
   }
 
-  /** See {@link ApiListener.setCertificate}. */
+  /** Replaces the TLS certificate. See {@link ApiListener.setCertificate}. */
   setCertificate(context: SecureContextOptions): void {
     this.#listener.setCertificate(context)
   }
 
+  /** The URL of the S3 endpoint. After `start`, it contains the port that was actually bound. */
   get url(): string {
     return urlOf(this.#host, this.#port)
   }
 
-  /** @throws FAILED_PRECONDITION when the address is in use */
+  /**
+   * Starts listening.
+   * @throws FAILED_PRECONDITION if the address is already in use
+   */
   async start(): Promise<void> {
     this.#port = await this.#listener.listen(this.#host, this.#port)
   }
 
+  /** Stops listening, and gives open connections up to `graceMs` milliseconds to finish. */
   stop(graceMs: number): Promise<void> {
     return this.#listener.close(graceMs)
   }

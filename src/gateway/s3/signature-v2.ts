@@ -1,6 +1,7 @@
 /**
- * Verifies signature version 2 of AWS (HMAC-SHA1), in the header `authorization` or in the query. It covers neither the
- * body nor the parameters of a listing. Source: "Signing and authenticating REST requests" in the Amazon S3 User Guide. Pure.
+ * Verifies AWS Signature Version 2 (HMAC-SHA1), from the `Authorization` header or the query
+ * string. This signature covers neither the body nor the parameters of a listing. This module is
+ * pure. Source: "Signing and authenticating REST requests" in the Amazon S3 User Guide.
  */
 import { createHmac } from 'node:crypto'
 import { timeOf } from './claim.js'
@@ -8,22 +9,29 @@ import { errorWith, invalidArgument, S3Error } from './errors.js'
 import { checkTime, isEqual, type SignedRequest } from './signature.js'
 import { SUBRESOURCES } from './unsupported.js'
 
-/** What a request says about its signature. */
+/** The unverified Signature Version 2 fields of a request. */
 export interface ClaimV2 {
   accessKeyId: string
-  /** In base64. */
+  /** The signature in base64. */
   signature: string
-  /** Only in a presigned address: its end, in seconds since the epoch, as it was sent. */
+  /**
+   * Expiry time of a presigned URL in seconds since the epoch, exactly as it was sent. Other
+   * requests don't have one.
+   */
   expires?: string
 }
 
-/** Signed besides the sub-resources. */
+/** Matches the query parameters that are signed in addition to the sub-resources. */
 const SIGNED_PARAMETERS =
   /^(partNumber|versionId|response-(content-(type|language|disposition|encoding)|expires|cache-control))$/
 
 const isSigned = (name: string) => SUBRESOURCES.has(name) || SIGNED_PARAMETERS.test(name)
 
-/** Returns undefined if the request has no signature of this version. @throws S3Error if it is malformed */
+/**
+ * Extracts the Signature Version 2 fields from a request. Returns undefined if it doesn't use this
+ * version.
+ * @throws S3Error if the fields are malformed
+ */
 export function claimOfV2({
   headers: { authorization },
   search,
@@ -41,7 +49,7 @@ export function claimOfV2({
     query.get(name),
   )
   if (accessKeyId && signature && expires && /^-?\d{1,12}$/.test(expires)) {
-    // Some programs don't encode a `+` of base64.
+    // Some clients don't percent-encode `+` in the base64 signature.
     return { accessKeyId, signature: signature.replaceAll(' ', '+'), expires }
   }
   throw new S3Error(
@@ -51,10 +59,11 @@ export function claimOfV2({
 }
 
 /**
- * Checks the signature and the time of a request.
+ * Verifies the signature and the time of a request.
  *
- * @param request with its path in path style, and with the headers that a presigned address contains as parameters
- * @throws S3Error
+ * @param request the request with a path-style path, including the headers that a presigned URL
+ *   carries as query parameters
+ * @throws S3Error if the signature doesn't match, or the request has expired or has a skewed time
  */
 export function verifyV2(
   request: SignedRequest,
@@ -71,19 +80,24 @@ export function verifyV2(
   }
   refuseAmbiguous(request.search)
   const time = expires ?? (amzDate === undefined ? `${date}` : '')
-  // Clients sign a bucket with or without a slash after it, whichever they send.
+  // Clients sign a bucket path with or without a trailing slash, regardless of which form they
+  // send.
   const [bucket] = /^\/[^/]+(?=\/?$)/.exec(request.path) ?? []
   const paths = bucket === undefined ? [request.path] : [`${bucket}/`, bucket]
   const texts = paths.map((path) => textToSign({ ...request, path }, time))
   if (texts.some((text) => isEqual(signatureV2(secret, text), signature))) return
-  // Clients often add a `Content-Type` that the signer didn't know. The text shows it.
+  // Clients often add a `Content-Type` that the signer didn't know about. Returning the string to
+  // sign makes that visible.
   throw errorWith('SignatureDoesNotMatch', {
     AWSAccessKeyId: accessKeyId,
     StringToSign: texts[0]!.toString(),
   })
 }
 
-/** Values are signed unescaped, so one that spells a further signed parameter would stand for two requests. */
+/**
+ * Rejects a signed parameter whose value looks like another signed parameter. Values are signed
+ * unescaped, so the same signature would be valid for two different requests.
+ */
 function refuseAmbiguous(search: string): void {
   for (const [name, value] of new URLSearchParams(search)) {
     const [, ...further] = value.split('&')
@@ -93,7 +107,7 @@ function refuseAmbiguous(search: string): void {
   }
 }
 
-/** In base64. */
+/** Returns the base64 HMAC-SHA1 of `text`, which is its Version 2 signature. */
 export function signatureV2(secret: string, text: string | Uint8Array): string {
   return createHmac('sha1', secret).update(text).digest('base64')
 }
@@ -111,13 +125,13 @@ function textToSign({ method, path, search, headers }: SignedRequest, time: stri
     ...own,
     path,
   ]
-  // Each sub-resource counts, also one that is newer than this signature. Otherwise the holder of a presigned address
-  // could add it, and choose another operation.
+  // Every sub-resource is signed, even those that are newer than this signature version. Otherwise
+  // anyone with a presigned URL could add one and select a different operation.
   const parameters = [...new URLSearchParams(search)]
     .filter(([name]) => isSigned(name))
     .sort(([a], [b]) => (a < b ? -1 : a > b ? 1 : 0))
     .map(([name, value]) => (value === '' ? name : `${name}=${value}`))
   const query = parameters.length === 0 ? '' : `?${parameters.join('&')}`
-  // Node.js returns the bytes of headers as one character each.
+  // Node.js represents each byte of a header as one character.
   return Buffer.concat([Buffer.from(lines.join('\n'), 'latin1'), Buffer.from(query)])
 }

@@ -1,41 +1,44 @@
-/** Verifies signature version 4 of AWS, in the header `authorization` or in the query. Pure. */
+/**
+ * Verifies AWS Signature Version 4, from the `Authorization` header or the query string. This
+ * module is pure.
+ */
 import { createHmac, hash, timingSafeEqual } from 'node:crypto'
 import { splitOnce } from '../http/split-once.js'
 import { errorWith, S3Error } from './errors.js'
 
 export interface SignedRequest {
   method: string
-  /** As it was sent, percent-encoded. */
+  /** The URL path exactly as it was sent, still percent-encoded. */
   path: string
-  /** As it was sent, without the question mark. */
+  /** The query string exactly as it was sent, without the question mark. */
   search: string
   headers: Readonly<Record<string, string | string[] | undefined>>
 }
 
-/** What a request says about its signature. */
+/** The unverified Signature Version 4 fields of a request. */
 export interface Claim {
   accessKeyId: string
-  /** `<day>/<region>/s3/aws4_request` */
+  /** The credential scope: `<day>/<region>/s3/aws4_request`. */
   scope: string
   signedHeaders: readonly string[]
   signature: string
-  /** Like `20261224T180000Z`. */
+  /** The request time, such as `20261224T180000Z`. */
   time: string
-  /** SHA-256 of the body in hexadecimal, or how the body is signed. */
+  /** The SHA-256 of the body in hexadecimal, or a keyword that specifies how the body is signed. */
   payload: string
-  /** Milliseconds after `time` at which a presigned address ends. */
+  /** Lifetime of a presigned URL, in milliseconds from `time`. */
   expiresMs?: number
 }
 
 export const ALGORITHM = 'AWS4-HMAC-SHA256'
 export const TIME = /^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z$/
 export const UNSIGNED = 'UNSIGNED-PAYLOAD'
-/** A path that no client encodes. */
+/** Matches a path that contains only characters that no client percent-encodes. */
 const UNRESERVED = /^[\w/.~-]*$/
-/** How far the clock of a client may be wrong. */
+/** Maximum allowed clock skew between a client and the cluster. */
 const SKEW_MS = 15 * 60_000
 
-/** Whether the request comes from an S3 program. */
+/** Checks whether the request carries an AWS signature of either version, without verifying it. */
 export function isSigned({ headers, search }: Pick<SignedRequest, 'headers' | 'search'>): boolean {
   const { authorization } = headers
   if (typeof authorization === 'string') return /^AWS/.test(authorization)
@@ -47,7 +50,10 @@ function millisecondsOf(time: string): number {
   return Date.UTC(+parts[1]!, +parts[2]! - 1, +parts[3]!, +parts[4]!, +parts[5]!, +parts[6]!)
 }
 
-/** The key with which a secret signs requests of one day. */
+/**
+ * Derives the signing key for a secret and a credential scope. The key is specific to the scope's
+ * day.
+ */
 export function signingKeyOf(secret: string, scope: string): Buffer {
   let key: Buffer = Buffer.from(`AWS4${secret}`)
   for (const part of scope.split('/')) key = hmac(key, part)
@@ -55,10 +61,11 @@ export function signingKeyOf(secret: string, scope: string): Buffer {
 }
 
 /**
- * Checks the signature and the time of a request.
+ * Verifies the signature and the time of a request.
  *
  * @param signingKey see {@link signingKeyOf}
- * @throws S3Error
+ * @throws S3Error if the signature doesn't match, a required header is not signed, or the time is
+ *   out of range
  */
 export function verify(
   request: SignedRequest,
@@ -82,7 +89,10 @@ export function verify(
   if (!isEqual(expected, signature)) throw new S3Error('SignatureDoesNotMatch')
 }
 
-/** @throws S3Error if the request is too old, or comes from the future */
+/**
+ * Checks a request's time against the allowed clock skew and, for a presigned URL, its expiry.
+ * @throws S3Error if the request is too old or too far in the future
+ */
 export function checkTime(
   { time, expiresMs }: Pick<Claim, 'time' | 'expiresMs'>,
   nowMs: number,
@@ -109,6 +119,7 @@ function plainName(name: string): string {
   return name === ':authority' ? 'host' : name
 }
 
+/** Compares two strings in constant time, provided that they have the same length. */
 export function isEqual(a: string, b: string): boolean {
   const first = Buffer.from(a)
   const second = Buffer.from(b)
@@ -117,11 +128,12 @@ export function isEqual(a: string, b: string): boolean {
 
 function textToSign(request: SignedRequest, claim: Claim): string {
   const canonical = canonicalRequest(request, claim)
-  // Node.js returns the bytes of headers as one character each.
+  // Node.js represents each byte of a header as one character.
   const digest = hash('sha256', Buffer.from(canonical, 'latin1'))
   return `${ALGORITHM}\n${claim.time}\n${claim.scope}\n${digest}`
 }
 
+/** Builds the canonical request that Signature Version 4 hashes and signs. */
 export function canonicalRequest(
   { method, path, search, headers }: SignedRequest,
   { signedHeaders, payload }: Pick<Claim, 'signedHeaders' | 'payload'>,
@@ -152,7 +164,10 @@ function compare(a: string, b: string): number {
   return a < b ? -1 : a > b ? 1 : 0
 }
 
-/** Clients encode other characters than the signature wants. */
+/**
+ * Re-encodes a URL component in canonical form, because clients escape a different set of
+ * characters than the signature requires.
+ */
 function encodeAgain(text: string): string {
   try {
     return encodeForAws(decodeURIComponent(text))
@@ -161,6 +176,7 @@ function encodeAgain(text: string): string {
   }
 }
 
+/** Percent-encodes every character except `A-Z`, `a-z`, `0-9` and `-_.~`, as AWS requires. */
 export function encodeForAws(text: string): string {
   return encodeURIComponent(text).replace(
     /[!'()*]/g,
@@ -168,6 +184,7 @@ export function encodeForAws(text: string): string {
   )
 }
 
+/** Returns the HMAC-SHA256 of `text`. */
 export function hmac(key: Uint8Array, text: string): Buffer {
   return createHmac('sha256', key).update(text).digest()
 }

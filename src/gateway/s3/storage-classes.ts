@@ -1,4 +1,7 @@
-/** Storage classes are labels here: the policy of the folder decides how objects are stored. Source: the Amazon S3 API Reference. */
+/**
+ * S3 storage classes. They are only labels here, because the folder's policy determines how objects
+ * are stored. Source: the Amazon S3 API Reference.
+ */
 
 import type { ObjectDetails } from '../../drive/index.js'
 import { errorWith } from './errors.js'
@@ -6,7 +9,7 @@ import { headerOf, type S3Request } from './request.js'
 
 export const STORAGE_CLASS = 'x-amz-storage-class'
 const STANDARD = 'STANDARD'
-/** At AWS, objects of these classes must be restored before they can be read. */
+/** Storage classes whose objects must be restored before they can be read on AWS. */
 export const ARCHIVE_CLASSES = ['GLACIER', 'DEEP_ARCHIVE']
 const CLASSES = [
   STANDARD,
@@ -21,7 +24,11 @@ const CLASSES = [
   ...ARCHIVE_CLASSES,
 ]
 
-/** The class that a request gives a new object. Undefined for the default. @throws S3Error */
+/**
+ * Returns the storage class that a request specifies for a new object, or undefined for the default
+ * class.
+ * @throws S3Error if the class is unknown
+ */
 export function storageClassIn(request: S3Request): string | undefined {
   const name = headerOf(request, STORAGE_CLASS) || STANDARD
   if (!CLASSES.includes(name))
@@ -29,6 +36,7 @@ export function storageClassIn(request: S3Request): string | undefined {
   return name === STANDARD ? undefined : name
 }
 
+/** Returns the storage class of an object, which defaults to `STANDARD`. */
 export function storageClassOf({ storageClass }: Pick<ObjectDetails, 'storageClass'>): string {
   return storageClass ?? STANDARD
 }

@@ -1,4 +1,4 @@
-/** Reads and checks the tags of objects and buckets. Pure. */
+/** Parses and validates the tags of objects and buckets. This module is pure. */
 import { elementsOf, textOf, type XmlElement, type XmlFields } from '../http/xml.js'
 import { invalidArgument, S3Error } from './errors.js'
 
@@ -6,14 +6,17 @@ const TAG = /^[\p{L}\p{Z}\p{N}_.:/=+\-@]*$/u
 
 interface TagLimit {
   max: number
-  /** How AWS calls the tags in its error. */
+  /** The wording that AWS uses for these tags in its error message. */
   name: string
 }
 
 const OBJECT_TAGS: TagLimit = { max: 10, name: 'Object tags' }
 export const BUCKET_TAGS: TagLimit = { max: 50, name: 'Bucket tag count' }
 
-/** Parses `a=1&b=2`. @throws S3Error */
+/**
+ * Parses object tags from an `x-amz-tagging` header, such as `a=1&b=2`.
+ * @throws S3Error if the header is malformed or the tags are invalid
+ */
 export function tagsOfHeader(header: string): Map<string, string> {
   if (header === '') return new Map()
   const pairs = [...new URLSearchParams(header)]
@@ -28,7 +31,10 @@ export function tagsOfHeader(header: string): Map<string, string> {
   return checked(pairs, OBJECT_TAGS)
 }
 
-/** @param tagging the element `Tagging` @throws S3Error */
+/**
+ * Parses the tags in a `Tagging` XML element.
+ * @throws S3Error if it has no `TagSet`, or the tags are invalid
+ */
 export function tagsOfTagging(
   tagging: XmlElement | undefined,
   limit = OBJECT_TAGS,
@@ -38,7 +44,10 @@ export function tagsOfTagging(
   return tagsOfXml(set, limit)
 }
 
-/** @param list contains an element `Tag` for each tag @throws S3Error */
+/**
+ * Parses the tags in an XML element that has one `Tag` child per tag.
+ * @throws S3Error if there are too many tags, or one is invalid or duplicated
+ */
 export function tagsOfXml(list: XmlElement, limit: TagLimit): Map<string, string> {
   const pairs = elementsOf(list, 'Tag').map((tag) => {
     return [textOf(tag, 'Key') ?? '', textOf(tag, 'Value') ?? ''] as const
@@ -46,7 +55,7 @@ export function tagsOfXml(list: XmlElement, limit: TagLimit): Map<string, string
   return checked(pairs, limit)
 }
 
-/** The fields of the element `Tagging`. */
+/** Converts tags to the contents of a `Tagging` XML element. */
 export function taggingOf(tags: Iterable<readonly [string, string]>): XmlFields {
   return { TagSet: { Tag: [...tags].map(([Key, Value]) => ({ Key, Value })) } }
 }

@@ -1,9 +1,15 @@
-/** Answers questions about settings that buckets can't have here, so that programs know that they are not set. */
+/**
+ * Handles requests for bucket settings that are not supported here, by telling clients that they
+ * are not set.
+ */
 import { bucketOf } from './bucket-operations.js'
 import { S3Error, type S3ErrorCode } from './errors.js'
 import type { S3Operation, S3Request } from './request.js'
 
-/** The error by which S3 says that a setting isn't there, by the parameter of the query. */
+/**
+ * For each setting: the operation, its query parameter, and the error with which S3 reports that it
+ * is not set.
+ */
 const UNSET: readonly [name: string, selector: string, error: S3ErrorCode][] = [
   ['GetBucketEncryption', 'encryption', 'ServerSideEncryptionConfigurationNotFoundError'],
   ['GetPublicAccessBlock', 'publicAccessBlock', 'NoSuchPublicAccessBlockConfiguration'],

@@ -1,32 +1,45 @@
 /**
- * Decides which parts of a request are refused. Unknown headers, and unknown parameters of reads, are ignored, because
- * each release of an SDK may send new ones: the AWS SDK for C++ (pyarrow 27) sends `x-amz-api-version` with every request.
- * Refused is only what would break a promise, or change the wrong thing, if it were ignored.
+ * Decides which unsupported parts of a request are rejected. Unknown headers, and unknown
+ * parameters of reads, are ignored, because any SDK release may add new ones: for example, the AWS
+ * SDK for C++ (pyarrow 27) sends `x-amz-api-version` with every request. Something is only rejected
+ * if ignoring it would break a guarantee that the client relies on, or change the wrong thing.
  * Source of the names: the Amazon S3 API Reference.
  */
 import type { HttpCall } from '../http/http.js'
 import { invalidArgument, S3Error } from './errors.js'
 import type { S3Operation } from './request.js'
 
-/** Parameters that select another operation than the plain one. */
+/**
+ * Query parameters that select a sub-resource, and therefore a different operation than the default
+ * one.
+ */
 export const SUBRESOURCES = new Set(
   `abac accelerate acl analytics attributes cors delete encryption intelligent-tiering inventory legal-hold lifecycle location
   logging metadataConfiguration metadataInventoryTable metadataJournalTable metadataTable metrics notification object-lock
   ownershipControls policy policyStatus publicAccessBlock renameObject replication requestPayment restore retention select
   session tagging torrent uploadId uploads versioning versions website`.split(/\s+/),
 )
-/** Parameters that any request may have: SDKs add `x-id`, and the others are headers or a signature of a presigned address. */
+/**
+ * Matches the parameters that any request may have. SDKs add `x-id`, and the others are the headers
+ * or signature of a presigned URL.
+ */
 const COMMON_PARAMETERS = /^(x-id|x-amz-.*|content-(type|md5)|AWSAccessKeyId|Signature|Expires)$/i
-/** SDKs also put these headers into presigned addresses of uploads (Bun: with `response-`). They select no operation. */
+/**
+ * Matches other headers that SDKs put into presigned upload URLs (Bun adds a `response-` prefix).
+ * They don't select an operation.
+ */
 const PRESIGNED_HEADERS =
   /^(response-)?(cache-control|content-(type|disposition|encoding|language)|expires)$/i
 
 interface Demand {
-  /** The headers that ask for it. */
+  /** Matches the headers that request this feature. */
   headers: RegExp
-  /** The operations that fulfil it. */
+  /** The operations that support this feature. */
   operations?: readonly string[]
-  /** Values that only ask for what happens anyway. */
+  /**
+   * Header values that are accepted by every operation, because they need no feature that is
+   * missing here.
+   */
   values?: readonly string[]
   hint: string
 }
@@ -40,7 +53,10 @@ const CANNED_ACLS =
   /^(private|public-read(-write)?|(authenticated|aws-exec|bucket-owner)-read|bucket-owner-full-control|log-delivery-write)$/
 const NO_CONDITION = 'It would not check this condition.'
 
-/** What a client relies on when it sends one of these headers. */
+/**
+ * Features that a client relies on when it sends certain headers, and which therefore must not be
+ * silently ignored.
+ */
 const DEMANDS: readonly Demand[] = [
   {
     headers: /^x-amz-(copy-source-)?server-side-encryption/,
@@ -93,10 +109,17 @@ const DEMANDS: readonly Demand[] = [
   },
 ]
 
-/** Matches the headers of all demands. Most requests have none of them. */
+/**
+ * Matches the headers of all entries in `DEMANDS`. It is a fast path, since most requests have none
+ * of them.
+ */
 const DEMANDING = new RegExp(DEMANDS.map(({ headers }) => headers.source).join('|'))
 
-/** @throws S3Error `NotImplemented` */
+/**
+ * Rejects a request that has a parameter or header that the operation can neither honour nor safely
+ * ignore.
+ * @throws S3Error `NotImplemented`
+ */
 export function refuseUnsupported(
   { name: operation, method, selector, parameters = [] }: S3Operation,
   query: URLSearchParams,
@@ -106,7 +129,8 @@ export function refuseUnsupported(
   for (const name of query.keys()) {
     if (name === selector || parameters.includes(name) || COMMON_PARAMETERS.test(name)) continue
     if (PRESIGNED_HEADERS.test(name)) continue
-    // A change with an unknown parameter may mean another operation, and would overwrite or delete the object.
+    // A write with an unknown parameter may be meant as a different operation, and would overwrite
+    // or delete the object.
     if (isRead && !SUBRESOURCES.has(name)) continue
     const hint = name === 'encryption' ? ` ${NO_ENCRYPTION}` : ''
     throw new S3Error('NotImplemented', `The parameter ${name} is not implemented here.${hint}`)
@@ -116,7 +140,11 @@ export function refuseUnsupported(
   }
 }
 
-/** @param headers with their names in lower case @throws S3Error */
+/**
+ * Rejects headers that ask for a feature that the operation doesn't support.
+ * @param headers the headers, with lower-case names
+ * @throws S3Error if a feature is unsupported or an ACL is unknown
+ */
 export function refuseDemands(operation: string, headers: Iterable<[string, unknown]>): void {
   for (const [name, value] of headers) {
     if (name === 'x-amz-acl' && !CANNED_ACLS.test(`${value}`)) {

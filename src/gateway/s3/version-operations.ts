@@ -1,4 +1,4 @@
-/** Versions of objects. */
+/** S3 operations and helpers for object versioning. */
 
 import type { ObjectVersion, StoredObject } from '../../drive/index.js'
 import { textOf, type XmlFields } from '../http/xml.js'
@@ -10,6 +10,10 @@ import { unlock } from './lock-operations.js'
 import { readXml, type S3Request, sendEmpty, sendXml } from './request.js'
 import { storageClassOf } from './storage-classes.js'
 
+/**
+ * Implements GetBucketVersioning. The response has no status if versioning has never been
+ * configured.
+ */
 export async function getBucketVersioning(request: S3Request): Promise<void> {
   const { buckets, bucket, call } = request
   await bucketOf(request)
@@ -17,6 +21,7 @@ export async function getBucketVersioning(request: S3Request): Promise<void> {
   sendXml(request, 'VersioningConfiguration', Status === undefined ? {} : { Status })
 }
 
+/** Implements PutBucketVersioning. Versioning can't be suspended on a bucket with Object Lock. */
 export async function putBucketVersioning(request: S3Request): Promise<void> {
   const { buckets, bucket, call } = request
   const wanted = await readXml(request, 'VersioningConfiguration')
@@ -37,6 +42,7 @@ export async function putBucketVersioning(request: S3Request): Promise<void> {
   sendEmpty(request, 200)
 }
 
+/** Implements ListObjectVersions, which returns one page of object versions and delete markers. */
 export async function listObjectVersions(request: S3Request): Promise<void> {
   const { buckets, bucket, call, http } = request
   const { query } = http
@@ -111,7 +117,9 @@ function describeWith(encode: (text: string) => string, Owner: XmlFields) {
   })
 }
 
-/** Tells the client which version is the current one, if the bucket keeps versions. */
+/**
+ * Reports the version ID of the current object in a response header, if the bucket is versioned.
+ */
 export async function nameVersion(
   request: S3Request,
   { key, version }: Pick<StoredObject, 'key' | 'version'>,
@@ -123,7 +131,10 @@ export async function nameVersion(
   if (latest?.object?.version === version) response.setHeader(header, latest.id)
 }
 
-/** Tells the client of a failed read if the object has a delete marker. Rejects with the same error. */
+/**
+ * Adds the delete marker headers to the response of a failed read if the key's latest version is a
+ * delete marker. It always rethrows `error`.
+ */
 export async function nameMarker(request: S3Request, error: unknown): Promise<never> {
   const isMissing = error instanceof S3Error && error.s3Code === 'NoSuchKey'
   const latest = isMissing ? await latestVersion(request, request.key) : undefined
@@ -134,7 +145,11 @@ export async function nameMarker(request: S3Request, error: unknown): Promise<ne
   throw error
 }
 
-/** Undefined if the bucket keeps no versions, or the caller may not see them. The caller has just read the key, so this node knows them. */
+/**
+ * Returns the latest version of a key, or undefined if the bucket is unversioned or the caller may
+ * not see versions. A stale read is sufficient, because the caller has just read the key on this
+ * node.
+ */
 async function latestVersion(
   { buckets, bucket, call }: S3Request,
   key: string,
@@ -145,7 +160,10 @@ async function latestVersion(
   return latest
 }
 
-/** The source of a copy, if it isn't the current object. @throws S3Error */
+/**
+ * Returns the source of a copy if it is a noncurrent version, and undefined otherwise.
+ * @throws S3Error if the specified version doesn't exist or is a delete marker
+ */
 export async function earlierVersion(
   request: S3Request,
   { bucket, key, versionId }: { bucket: string; key: string; versionId?: string },
@@ -163,7 +181,7 @@ export async function earlierVersion(
   return found.past === undefined ? undefined : found.object
 }
 
-/** Tells the client which version its request has made. */
+/** Reports the ID of the version that the request created, if versioning is enabled. */
 export async function sendVersion(
   { buckets, bucket, call, http }: S3Request,
   id: number | undefined,
@@ -174,7 +192,11 @@ export async function sendVersion(
   http.response.setHeader('x-amz-version-id', id)
 }
 
-/** Removes one version, or the object. Call `bucketOf` first. @returns what S3 says about it */
+/**
+ * Deletes a specific version, or the current object if `id` is undefined. The caller must call
+ * `bucketOf` first.
+ * @returns the version ID to report, and whether it refers to a delete marker
+ */
 export async function removeVersion(
   request: S3Request,
   { key, id }: { key: string; id: string | undefined },

@@ -1,6 +1,7 @@
 /**
- * Virtual-hosted addresses name the bucket in the host: `photos.s3.example.org/cat.jpg`. Read as a path-style address,
- * such a request would change an object of another bucket. So it is refused if its domain isn't set.
+ * Handles virtual-hosted-style URLs, which put the bucket in the host name:
+ * `photos.s3.example.org/cat.jpg`. If such a request were read as path-style, it would change an
+ * object in a different bucket. It is therefore rejected if its domain is not configured.
  */
 import { isIPv4 } from 'node:net'
 import { LRUCache } from 'lru-cache'
@@ -11,30 +12,40 @@ import { S3Error } from './errors.js'
 import type { S3Request } from './request.js'
 
 export interface VirtualHostsInit {
-  /** A name below one of these is a bucket. */
+  /** Domains whose subdomains are interpreted as bucket names. */
   domains: readonly string[]
-  /** The names of this machine, without ports. */
+  /** Host names of this machine, without ports. */
   ownNames: readonly string[]
 }
 
-/** One way to read a host as `bucket.domain`. */
+/** One possible interpretation of a host name as `bucket.domain`. */
 interface Reading {
   bucket: string
   domain: string
 }
 
-/** What the header `host` of a request means. */
+/** The interpretation of a request's `Host` header. */
 interface Meaning {
-  /** Empty for a domain itself, and undefined outside of all domains. */
+  /**
+   * The bucket that the host specifies. It is empty for a configured domain itself, and undefined
+   * for a host outside all configured domains.
+   */
   bucket: string | undefined
   isOwnName: boolean
-  /** The buckets that it may mean. None if the settings say what it means. */
+  /**
+   * The possible `bucket.domain` splits of the host. The list is empty if the settings already
+   * determine what the host means.
+   */
   readings: readonly Reading[]
 }
 
-/** Most nodes are reached by a few names. */
+/** Maximum number of cached host names. Most nodes are reached under only a few names. */
 const KNOWN_HOSTS_MAX = 64
 
+/**
+ * Extracts buckets from host names, and detects virtual-hosted-style requests to domains that are
+ * not configured.
+ */
 export class VirtualHosts {
   readonly #known = new LRUCache<string, Meaning>({ max: KNOWN_HOSTS_MAX })
   readonly #domains: readonly string[]
@@ -45,24 +56,30 @@ export class VirtualHosts {
     this.#ownNames = ownNames.map((name) => name.toLowerCase())
   }
 
-  /** Returns the path of the request in path style: `/bucket/key`, percent-encoded. */
+  /** Returns the path of the request in path style (`/bucket/key`), still percent-encoded. */
   pathOf(http: HttpCall): string {
     const { bucket } = this.#meaningOf(http)
     return bucket ? `/${bucket}${http.path}` : http.path
   }
 
-  /** Whether the host is a bucket below one of the domains. */
+  /** Checks whether the host name is a bucket under one of the configured domains. */
   namesBucket(http: HttpCall): boolean {
     const { bucket, isOwnName } = this.#meaningOf(http)
     return Boolean(bucket) && !isOwnName
   }
 
-  /** If not, {@link checkBucket} has nothing to check. */
+  /**
+   * Checks whether the host name might start with a bucket name. If not, {@link checkBucket} can be
+   * skipped.
+   */
   mayNameBucket(http: HttpCall): boolean {
     return this.#meaningOf(http).readings.length > 0
   }
 
-  /** Returns the error for a request whose host is a bucket's name before a name or address of this machine. */
+  /**
+   * Returns an error if the host is a bucket name followed by an IPv4 address or one of this
+   * machine's names, and that domain is not configured.
+   */
   refusalOf(http: HttpCall): S3Error | undefined {
     const found = this.#meaningOf(http).readings.find(
       ({ domain }) => isIPv4(domain) || this.#ownNames.includes(domain),
@@ -70,11 +87,16 @@ export class VirtualHosts {
     return found && unknownDomain(found)
   }
 
-  /** @throws S3Error if an unknown host begins with the name of an existing bucket, and the path names another one */
+  /**
+   * Rejects a request that looks like a virtual-hosted-style request to a domain that is not
+   * configured.
+   * @throws S3Error if an unknown host starts with the name of an existing bucket, but the path
+   *   specifies a different one
+   */
   async checkBucket({ http, buckets, bucket, call }: S3Request): Promise<void> {
     for (const reading of this.#meaningOf(http).readings) {
       if (reading.bucket === bucket) continue
-      // A linearizable read would slow down each request to a host with a dot.
+      // A linearizable read would slow down every request whose host name contains a dot.
       const options = { ...call.options, stale: true }
       const isKnown = canSee(call.principal, `/${reading.bucket}`)
         ? (await buckets.find(reading.bucket, options)) !== undefined
@@ -83,7 +105,9 @@ export class VirtualHosts {
     }
   }
 
-  /** The longest domain counts. */
+  /**
+   * Returns the bucket in a host name under a configured domain. The longest matching domain wins.
+   */
   #bucketIn(host: string): string | undefined {
     if (this.#domains.includes(host)) return ''
     return splits(host).find(({ domain }) => this.#domains.includes(domain))?.bucket
@@ -104,12 +128,18 @@ export class VirtualHosts {
   }
 }
 
-/** The host without its port. Empty if it is an IPv6 address, or no DNS name. */
+/**
+ * Returns the lower-case host name without its port, or an empty string if it is an IPv6 address or
+ * not a valid DNS name.
+ */
 function hostOf(address: string): string {
   return /^([\w.-]{1,253}?)\.?(?::\d*)?$/.exec(address.toLowerCase())?.[1] ?? ''
 }
 
-/** Splits at each dot, because the name of a bucket may contain dots. */
+/**
+ * Returns every way to split a host into a bucket and a domain. Any dot is a candidate, because
+ * bucket names may contain dots.
+ */
 function splits(host: string): Reading[] {
   return [...host.matchAll(/\./g)].map(({ index }) => ({
     bucket: host.slice(0, index),

@@ -1,9 +1,11 @@
 /**
- * Fills the cache of capture times in the background, so that a folder of photos is in order when it opens.
+ * Fills the capture time cache in the background, so that a folder of photos is already sorted when
+ * it is opened.
  *
- * It follows the change feed. Where changes are missing from the feed, as after a restart, it descends only into the
- * folders whose version has grown. It reads only files that this node stores or is about to store, and never cold
- * ones. Whatever it leaves out, or fails to read, is read when a page asks for it.
+ * The indexer follows the change feed. If the feed has a gap, for example after a restart, it
+ * rescans only the folders whose version has increased. It only reads files that this node stores
+ * or is about to store, and never files in cold storage. Any file that it skips or fails to read is
+ * read on demand when the web app asks for it.
  */
 import { DpsError, PacedWorker, systemClock, systemTimers, WorkerPart } from '../../base/index.js'
 import type { PathInfo } from '../../drive/index.js'
@@ -14,38 +16,53 @@ import { type DriveTimesComponents, timesOf } from './drive-times.js'
 import { isMediaName } from './media-file.js'
 import type { ThumbnailTable } from './picture-cache.js'
 
-/** The key of the position up to which all changes are indexed. */
+/**
+ * Cache key under which the indexer saves the feed position up to which all changes are indexed.
+ */
 const POSITION_KEY = '~indexed'
-/** Changes are collected for this long, so that one step handles many. */
+/** Time for which changes are batched, so that one step handles many of them. */
 const DELAY_MS = 1_000
 const FOLLOW_RETRY_MS = 10_000
 const FULL_DISK_RETRY_MS = 600_000
-/** If more paths are waiting, they are dropped, and found again by their versions. */
+/**
+ * Maximum number of queued paths. Beyond this, the queue is dropped and the changes are found again
+ * by a rescan.
+ */
 const WAITING_MAX = 10_000
-/** A step visits one folder, or this many of its entries. */
+/** Maximum number of entries that one step processes. A step never covers more than one folder. */
 const ENTRIES_PER_STEP = 64
-/** Long enough for each file of a step to reach the decoder's own time limit. */
+/**
+ * Read limits for one step. The time is long enough for every file in the step to reach the
+ * decoder's own timeout.
+ */
 const READING = { readingMs: 600_000, filesAtOnce: 4 }
-/** Names like `notes.txt` are taken for files without a lookup. `2024.07` may be a folder. */
+/**
+ * Matches names like `notes.txt`, which are assumed to be files without a lookup. A name like
+ * `2024.07` may be a folder.
+ */
 const FILE_NAME = /\.[a-z]\w{0,4}$/i
 
 export interface CaptureTimeIndexerComponents extends DriveTimesComponents {
   namespace: Pick<NamespaceFiles, 'follow' | 'list' | 'open' | 'stat' | 'sync'>
   table: Pick<ThumbnailTable, 'get' | 'put'>
-  /** Whether the cache can take more records. */
+  /** Checks whether there is enough free space for more cache records. */
   hasRoom(): Promise<boolean>
   peerId: string
   log: Log
 }
 
+/** Background worker that reads the capture times of new photos and videos stored on this node. */
 export class CaptureTimeIndexer extends WorkerPart {
   protected readonly worker: PacedWorker
   readonly #components: CaptureTimeIndexerComponents
-  /** The paths to visit, each with the version up to which its entries are indexed. */
+  /** Queue of paths to visit, each with the version up to which its entries are already indexed. */
   #waiting = new Map<string, number>()
-  /** The changes up to this position are indexed. Undefined if none are. */
+  /**
+   * Feed position up to which all changes are indexed, or undefined if nothing has been indexed
+   * yet.
+   */
   #indexed: FeedPosition | undefined
-  /** The changes up to this position are indexed, or waiting. */
+  /** Feed position up to which all changes are either indexed or queued. */
   #seen: FeedPosition | undefined
   #round: { position: FeedPosition; files: AsyncIterator<PathInfo[]> } | undefined
   #isFollowing = false
@@ -93,7 +110,10 @@ export class CaptureTimeIndexer extends WorkerPart {
     return this.#waiting.size > 0 ? DELAY_MS : undefined
   }
 
-  /** Begins to read the feed, until the worker stops. If that fails, a later step begins again. */
+  /**
+   * Starts following the change feed until the worker stops. If the feed fails, a later step
+   * restarts it.
+   */
   async #follow(signal: AbortSignal): Promise<void> {
     const { namespace, table } = this.#components
     const saved = parsePosition(await table.get(POSITION_KEY))
@@ -109,13 +129,17 @@ export class CaptureTimeIndexer extends WorkerPart {
     })
   }
 
-  /** After a rollback, or in another cluster, the same versions belong to other changes. */
+  /**
+   * Checks whether a saved position is part of the cluster's current history. After a rollback, or
+   * in another cluster, the same version numbers refer to different changes.
+   */
   async #isInHistory({ epoch = '', ...position }: FeedPosition, signal: AbortSignal) {
     const checking = this.#components.namespace.sync.checkFolder('/', {
       seen: { ...position, epoch },
       signal,
     })
-    // The check needs a quorum. If a rollback is missed, pages read the missing times when they need them.
+    // The check needs a quorum. If a rollback goes unnoticed, the missing times are simply read on
+    // demand.
     return await checking.then(
       ({ isInPast }) => isInPast,
       () => true,
@@ -126,29 +150,35 @@ export class CaptureTimeIndexer extends WorkerPart {
     this.#seen = position
     for (const { kind, path } of changes) {
       const mayHavePhotos = isMediaName(path) || !FILE_NAME.test(path)
-      // A changed folder has only got other attributes. A path without a leading slash is in a bucket of S3.
+      // For a folder, `changed` only means that its attributes changed. A path without a leading
+      // slash is in an S3 bucket.
       const isNews = kind !== 'removed' && (kind !== 'changed' || isMediaName(path))
       if (!mayHavePhotos || !isNews || !path.startsWith('/')) continue
-      // The cache knows files by their content, so the older files of a moved folder need no visit.
+      // The cache is keyed by CID, so already indexed files in a moved folder don't need another
+      // visit.
       this.#waiting.set(path, kind === 'moved' ? (this.#indexed?.index ?? 0) : 0)
     }
     if (isReset || this.#waiting.size > WAITING_MAX) this.#rescan(position)
     if (this.#waiting.size > 0) this.worker.wakeWithin(DELAY_MS)
   }
 
-  /** Replaces the waiting paths by everything that has changed between the indexed position and this one. */
+  /**
+   * Replaces the queue with a scan for everything that has changed between the indexed position and
+   * the given one.
+   */
   #rescan({ clusterId, index }: FeedPosition): void {
     const indexed = this.#indexed
-    // Otherwise the node has joined another cluster, or was rolled back.
+    // If this is false, the node has joined another cluster or was rolled back.
     const isSameHistory = indexed?.clusterId === clusterId && indexed.index <= index
     this.#waiting = new Map([['/', isSameHistory ? indexed.index : 0]])
   }
 
   /**
-   * Yields the photos and videos of this node that are at these paths or below, and newer than the given versions. Each
-   * result is the work of one step, and may be empty.
+   * Yields the photos and videos stored on this node that are at or under the queued paths and
+   * newer than the queued versions. Each batch is the work of one step, and may be empty.
    *
-   * @param waiting is emptied. A path that the walk reaches is removed from it, so that no folder is visited twice
+   * @param waiting the queue, which is consumed. A path is removed as soon as the walk reaches it,
+   *   so that no folder is visited twice
    */
   async *#filesIn(waiting: Map<string, number>, signal: AbortSignal): AsyncGenerator<PathInfo[]> {
     // The feed lists a folder before its entries.
@@ -171,7 +201,9 @@ export class CaptureTimeIndexer extends WorkerPart {
     }
   }
 
-  /** Yields the changed entries at a path in parts for one step, and ends with an empty one. */
+  /**
+   * Yields the changed entries at a path in batches of one step each, followed by an empty batch.
+   */
   async *#entriesIn(
     path: string,
     changedSince: number,
@@ -191,14 +223,17 @@ export class CaptureTimeIndexer extends WorkerPart {
 
   async #isStoredHere({ path, copies }: PathInfo, signal: AbortSignal): Promise<boolean> {
     const { namespace, peerId } = this.#components
-    // Only the listing of a folder has the copies, not that of a single file.
+    // `copies` is only filled in when a folder is listed, not when a single file is.
     const found =
       copies ?? (await namespace.stat(path, { stale: true, signal }).catch(ignoreIfGone))
     return found !== undefined && [...found.holders, ...found.pendingHolders].includes(peerId)
   }
 }
 
-/** Rethrows an error unless its path was moved or removed meanwhile. The feed then reports where it is now. */
+/**
+ * Ignores an error that means that the path has since been moved or removed, and rethrows any
+ * other. The feed will report the new location.
+ */
 function ignoreIfGone(error: unknown): undefined {
   const isGone =
     error instanceof DpsError && ['NOT_FOUND', 'FAILED_PRECONDITION'].includes(error.code)
@@ -209,7 +244,7 @@ function parsePosition(record: Uint8Array | undefined): FeedPosition | undefined
   try {
     return record && JSON.parse(Buffer.from(record).toString())
   } catch {
-    // After a corrupt record, everything is visited again.
+    // If the record is corrupt, everything is indexed again.
     return undefined
   }
 }

@@ -1,4 +1,6 @@
-/** The times at which pictures and videos were taken. Only their metadata is read, and no pixel is decoded. */
+/**
+ * Determines when photos and videos were taken. Only their metadata is read; no pixels are decoded.
+ */
 import { type AbortOptions, DpsError, RoundRobinQueue, raceSignal } from '../../base/index.js'
 import { type DecoderFiles, findLibrary } from './decoder-files.js'
 import { DecoderProcess } from './decoder-process.js'
@@ -6,18 +8,24 @@ import type { DecoderJob } from './decoder-protocol.js'
 import { formatOf, isVideo, type MediaFile, readRange } from './media-file.js'
 import { PictureCache, type PictureCacheInit } from './picture-cache.js'
 
-/** The number of bytes that are searched for EXIF at each end of a picture. */
+/** Number of bytes at each end of an image that are searched for EXIF data. */
 const SEARCHED_BYTES = 256 * 1024
-/** The largest segment of JPEG. */
+/** Maximum size of an EXIF block, which is the size limit of a JPEG segment. */
 const BLOCK_BYTES_MAX = 64 * 1024
 const TIMEOUT_MS = 5_000
 const MEMORY_BYTES = 160 * 2 ** 20
-/** The record of a file without a time. Version 0.2.0 wrote an empty one, also for videos, so those are read again. */
+/**
+ * Cache record for a file without a capture time. Version 0.2.0 wrote an empty record instead, even
+ * for videos, so files with an empty record are read again.
+ */
 const NO_TIME = '-'
-/** An EXIF block begins with a header of TIFF in JPEG, HEIC, AVIF, PNG and WebP alike. Finding it is much faster than parsing them. */
+/**
+ * Byte patterns that mark an EXIF block. It starts with a TIFF header in JPEG, HEIC, AVIF, PNG and
+ * WebP alike, and searching for that is much faster than parsing these formats.
+ */
 const SIGNATURES = ['Exif\0\0II*\0', 'Exif\0\0MM\0*', 'II*\0\x08\0\0\0', 'MM\0*\0\0\0\x08']
 
-/** Returns the first EXIF block. Later ones belong to embedded pictures. */
+/** Returns the first EXIF block in the data. Later blocks belong to embedded images. */
 function exifBlockIn(bytes: Uint8Array<ArrayBuffer>): Uint8Array<ArrayBuffer> | undefined {
   const starts = SIGNATURES.flatMap((signature) => {
     const found = Buffer.from(bytes.buffer).indexOf(signature, 0, 'latin1')
@@ -28,14 +36,22 @@ function exifBlockIn(bytes: Uint8Array<ArrayBuffer>): Uint8Array<ArrayBuffer> | 
 }
 
 interface CaptureTimeOptions extends AbortOptions {
-  /** Who asks. The files of different parties take turns. @default the node itself */
+  /**
+   * The requester, for fair queueing: files of different requesters are processed in round-robin
+   * order.
+   * @default the node itself
+   */
   party?: string | undefined
 }
 
+/** Reads the capture times of photos and videos in a decoder process, and caches them by CID. */
 export class CaptureTimes {
   readonly #cache: PictureCache
   readonly #decoders: DecoderFiles
-  /** Not the process of thumbnails: the order of a folder must not wait for them. */
+  /**
+   * The decoder process. It is separate from the one for thumbnails, so that sorting a folder
+   * doesn't have to wait for them.
+   */
   readonly #process: DecoderProcess
   readonly #parsing = new RoundRobinQueue()
   readonly #stopping = new AbortController()
@@ -46,6 +62,7 @@ export class CaptureTimes {
     this.#process = new DecoderProcess(init.decoders.script, TIMEOUT_MS)
   }
 
+  /** Cancels running and queued jobs, and terminates the decoder process. */
   async stop(): Promise<void> {
     const closing = this.#parsing.close()
     this.#stopping.abort(
@@ -55,7 +72,10 @@ export class CaptureTimes {
     await this.#process.end()
   }
 
-  /** The results of earlier calls of {@link read}, in the order of `cids`. */
+  /**
+   * Returns the cached results of {@link read}, in the order of `cids`. Files that are not cached
+   * yield undefined.
+   */
   async cached(cids: readonly string[]): Promise<(string | undefined)[]> {
     const records = await this.#cache.getMany('taken', cids)
     return records.map((record) => {
@@ -65,10 +85,11 @@ export class CaptureTimes {
   }
 
   /**
-   * Reads the capture time of a file, and adds it to the cache.
+   * Reads the capture time of a file and caches it.
    *
-   * @returns a time like `2024-07-14T23:30:00` by the camera's clock, with `Z` if the file only has UTC, or '' if it has none
-   * @throws UNAVAILABLE if the file can't be read now
+   * @returns the camera's local time, such as `2024-07-14T23:30:00`, with a `Z` suffix if the file
+   *   only records UTC, or '' if it has no time
+   * @throws UNAVAILABLE if the file can't be read right now
    */
   async read(cid: string, file: MediaFile, options: CaptureTimeOptions = {}): Promise<string> {
     let time = ''
@@ -85,7 +106,7 @@ export class CaptureTimes {
     return time
   }
 
-  /** The ways to find the time of this file, the cheapest first. */
+  /** Yields the decoder jobs that may find the capture time of a file, cheapest first. */
   async *#jobsFor(file: MediaFile, options: AbortOptions): AsyncGenerator<DecoderJob> {
     const { sizeBytes } = file
     const readAt = (offset: number) =>
@@ -99,7 +120,7 @@ export class CaptureTimes {
         if (bytes !== undefined) yield { type: 'exif', bytes }
       }
     }
-    // The EXIF block of a motion photo may be between the picture and its video.
+    // In a motion photo, the EXIF block may be located between the image and its video.
     if (format === 'bitmap') return
     const mediainfo = findLibrary(this.#decoders, 'mediainfo')
     if (mediainfo === undefined)
@@ -107,7 +128,10 @@ export class CaptureTimes {
     yield { type: 'container', sizeBytes, isVideo: isVideo(format), mediainfo }
   }
 
-  /** A job that has begun is not aborted with its caller, because that would end the process. */
+  /**
+   * Queues a decoder job. Once started, the job keeps running even if the caller aborts, because
+   * aborting it would kill the decoder process.
+   */
   #run(job: DecoderJob, file: MediaFile, { signal, party = '' }: CaptureTimeOptions) {
     const running = this.#parsing.run(party, () => {
       signal?.throwIfAborted()

@@ -1,11 +1,12 @@
 /**
- * Finds the decoders. They are separate files, so that users can replace those under the LGPL, and add those that are
- * missing while the node runs. `scripts/decoders.mjs` puts them into the package.
+ * Locates the decoder libraries. They are separate files so that users can replace the
+ * LGPL-licensed ones, and add missing ones while the node is running. `scripts/decoders.mjs` adds
+ * them to the package.
  */
 import { accessSync, constants } from 'node:fs'
 import { delimiter, isAbsolute, join, resolve } from 'node:path'
 
-/** The file through which each library is loaded, relative to a folder of decoders. */
+/** The entry file of each library, relative to a decoder folder. */
 const LIBRARIES = {
   libvips: 'libvips/vips-node.js',
   libheif: 'libheif/libheif.js',
@@ -15,13 +16,16 @@ const LIBRARIES = {
 export type DecoderName = keyof typeof LIBRARIES | 'ffmpeg'
 
 export interface DecoderFiles {
-  /** The built file of `decoder/main.ts`. */
+  /** Path of the script that is built from `decoder/main.ts`. */
   script: string
-  /** The folders that contain libraries. The first one that has a library wins. */
+  /** Folders to search for libraries, in order of precedence. */
   folders: readonly string[]
 }
 
-/** @param ownFolder a folder of the user, whose libraries replace those in `distDir` */
+/**
+ * Returns the locations of the decoder script and libraries for an installation.
+ * @param ownFolder a user-provided folder whose libraries take precedence over those in `distDir`
+ */
 export function decoderFilesIn(distDir: string, ownFolder?: string): DecoderFiles {
   const shipped = join(distDir, 'decoders')
   return {
@@ -30,6 +34,10 @@ export function decoderFilesIn(distDir: string, ownFolder?: string): DecoderFile
   }
 }
 
+/**
+ * Returns the path of a library's entry file in the first folder that has it, or undefined if it
+ * isn't installed.
+ */
 export function findLibrary(
   { folders }: DecoderFiles,
   name: keyof typeof LIBRARIES,
@@ -38,6 +46,10 @@ export function findLibrary(
   return paths.find((path) => allows(path, constants.R_OK))
 }
 
+/**
+ * Returns the path of the ffmpeg executable, or undefined if it isn't on the `PATH`. Relative
+ * `PATH` entries are ignored.
+ */
 export function findFfmpeg(): string | undefined {
   const name = process.platform === 'win32' ? 'ffmpeg.exe' : 'ffmpeg'
   const folders = (process.env.PATH ?? '').split(delimiter).filter(isAbsolute)

@@ -1,17 +1,26 @@
-/** Decides how much memory a decoder may use, and enforces it where the system reports it. */
+/**
+ * Determines how much memory a decoder may use, and enforces the limit on systems that report a
+ * process's memory usage.
+ */
 import { writeFileSync } from 'node:fs'
 import { freemem, totalmem } from 'node:os'
 import { cgroupMemory, memoryBudget } from '../../base/index.js'
 import { anonymousBytes } from '../../observability/index.js'
 
 const MIB = 2 ** 20
-/** Enough for a progressive JPEG of 50 megapixels without chroma subsampling, which must be decoded as a whole. */
+/**
+ * Upper limit on a decoder's memory. It is enough for a 50-megapixel progressive JPEG without
+ * chroma subsampling, which has to be decoded in one piece.
+ */
 const DECODER_BYTES_MAX = 640 * MIB
-/** The share of the free memory that a decoder may take. The node's own use may grow meanwhile. */
+/**
+ * Fraction of the free memory that a decoder may use. The rest is headroom, because the node's own
+ * usage may grow in the meantime.
+ */
 const FREE_SHARE = 0.8
 const POLL_MS = 50
 
-/** The memory that a decoder may use now, in bytes. */
+/** Returns the amount of memory, in bytes, that a decoder may use right now. */
 export function decoderMemoryBytes(): number {
   // On macOS, `freemem()` counts the page cache as used.
   const onMachine = process.platform === 'darwin' ? totalmem() / 2 : freemem()
@@ -23,10 +32,10 @@ export function decoderMemoryBytes(): number {
 }
 
 /**
- * Calls `onExceeded` while a process uses more than `limitBytes`. Only works on Linux. Elsewhere, only the limits
- * inside the decoder process apply.
+ * Polls the memory usage of a process, and calls `onExceeded` whenever it is above `limitBytes`.
+ * This only works on Linux. On other systems, only the limits inside the decoder process apply.
  *
- * @returns a function that stops watching
+ * @returns a function that stops polling
  */
 export function watchMemory(pid: number, limitBytes: number, onExceeded: () => void): () => void {
   if (process.platform !== 'linux') return () => {}
@@ -34,7 +43,10 @@ export function watchMemory(pid: number, limitBytes: number, onExceeded: () => v
   return () => clearInterval(timer)
 }
 
-/** Asks Linux to kill this process, and not the node, if the machine runs out of memory. */
+/**
+ * Asks the Linux OOM killer to choose this process rather than the node if the machine runs out of
+ * memory.
+ */
 export function preferForOomKill(pid: number): void {
   try {
     if (process.platform === 'linux') writeFileSync(`/proc/${pid}/oom_score_adj`, '1000')

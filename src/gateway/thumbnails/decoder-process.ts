@@ -1,6 +1,7 @@
 /**
- * The child process in which libraries parse pictures and videos. It starts with the first job, has limits on time and
- * memory, and exits when it is idle. A thread would not do: the node would keep about 90 MB after it had ended.
+ * Manages the child process in which libraries parse images and videos. The process is started for
+ * the first job, has time and memory limits, and is terminated when idle. A worker thread is not an
+ * option, because the node would retain about 90 MB after the thread had exited.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -15,18 +16,22 @@ import { preferForOomKill, watchMemory } from './decoder-memory.js'
 import type { DecoderJob, DecoderRequest, DecoderResponse } from './decoder-protocol.js'
 import { type MediaFile, readRange } from './media-file.js'
 
-/** The process ends after this time without work. Starting it again takes about a second. */
+/** Idle time after which the process is terminated. Restarting it takes about a second. */
 const IDLE_MS = 10_000
-/** WebAssembly never returns memory, so a process that has grown beyond this is replaced after its job. */
+/**
+ * Maximum resident memory of a process that is reused for another job. WebAssembly never releases
+ * memory, so a larger process is replaced.
+ */
 export const KEPT_BYTES_MAX = 280 * 2 ** 20
 
 export interface DecoderRunOptions extends AbortOptions {
   /** The process is killed if it uses more memory than this. */
   memoryBytes: number
-  /** The file from which the job may request ranges. */
+  /** The file from which the job may request byte ranges. */
   file?: MediaFile
 }
 
+/** Runs decoder jobs one at a time in a child process, which it starts on demand and reuses. */
 export class DecoderProcess {
   readonly #script: string
   readonly #timeoutMs: number
@@ -34,15 +39,16 @@ export class DecoderProcess {
   #idle: NodeJS.Timeout | undefined
 
   /**
-   * @param script the built file of `decoder/main.ts`
-   * @param timeoutMs the time limit of one job
+   * Configures the process without starting it.
+   * @param script the path of the script built from `decoder/main.ts`
+   * @param timeoutMs the time limit for each job
    */
   constructor(script: string, timeoutMs: number) {
     this.#script = script
     this.#timeoutMs = timeoutMs
   }
 
-  /** Whether the next job would reuse a process. */
+  /** Whether the process is running, so that the next job would reuse it. */
   get isRunning(): boolean {
     return this.#child?.connected === true
   }
@@ -50,7 +56,8 @@ export class DecoderProcess {
   /**
    * Runs one job. Calls must not overlap.
    *
-   * @returns the result, which is empty if the file is damaged; undefined if the job exceeded a limit or crashed
+   * @returns the result, which is empty if the file is corrupt, or undefined if the job exceeded a
+   *   limit or crashed
    * @throws UNAVAILABLE if the process can't be started, or the file can't be read in time
    */
   async run(job: DecoderJob, options: DecoderRunOptions): Promise<Uint8Array | undefined> {
@@ -79,7 +86,10 @@ export class DecoderProcess {
     }
   }
 
-  /** Kills the process, and resolves when its memory is free. The next job starts a new one. */
+  /**
+   * Kills the process and waits until it has exited and released its memory. The next job starts a
+   * new process.
+   */
   async end(): Promise<void> {
     clearTimeout(this.#idle)
     const child = this.#child
@@ -87,7 +97,10 @@ export class DecoderProcess {
     if (child?.kill('SIGKILL')) await new Promise((resolve) => child.once('exit', resolve))
   }
 
-  /** Sends the job and serves its reads. Returns undefined if the signal aborts while the decoder is working. */
+  /**
+   * Sends a job to the process and serves its read requests. Returns undefined if the signal aborts
+   * while the decoder is working.
+   */
   async #converse(
     child: ChildProcess,
     job: DecoderJob,
@@ -111,14 +124,15 @@ export class DecoderProcess {
     const child = spawn(process.execPath, [...asNodeFlags(), this.#script], {
       stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
       serialization: 'advanced',
-      // The node's own environment may contain keys.
+      // The node's own environment is not inherited, because it may contain secrets.
       env: {
         NODE_OPTIONS: '--max-old-space-size=96',
         LD_LIBRARY_PATH: process.env.LD_LIBRARY_PATH,
       },
       windowsHide: true,
     })
-    // A message to a process that has exited causes an error, which would end the node if nobody listened.
+    // Sending a message to a process that has exited emits an error, which would crash the node if
+    // there were no listener.
     child.on('error', () => {})
     await once(child, 'spawn').catch((cause) => {
       throw new DpsError('UNAVAILABLE', 'the decoder for pictures cannot be started', { cause })

@@ -1,23 +1,26 @@
 /** The messages between the node and its decoder process. */
 import type { ByteRange } from '../http/ranges.js'
 
-/** Makes a JPEG that fits into a square of `side` pixels. */
+/** A job that renders a JPEG that fits into a square of `side` pixels. */
 export interface ThumbnailJob {
   type: 'thumbnail'
   bytes: Uint8Array
   side: number
   /** The path of `vips-node.js`. */
   libvips: string
-  /** The path of `libheif.js`. Set if, and only if, the picture is HEIC. */
+  /** The path of `libheif.js`. It is set if and only if the image is HEIC. */
   libheif?: string
 }
 
-/** The result of the other jobs is a capture time as text. */
+/** A job for the decoder process. All jobs other than `thumbnail` return a capture time as text. */
 export type DecoderJob =
   | ThumbnailJob
-  /** `bytes` begins with a TIFF header. */
+  /** Parses an EXIF block. `bytes` starts with a TIFF header. */
   | { type: 'exif'; bytes: Uint8Array }
-  /** The decoder requests the ranges of the file that it needs. `mediainfo` is the path of the WebAssembly module. */
+  /**
+   * Parses a media container, for which the decoder requests the byte ranges that it needs.
+   * `mediainfo` is the path of the WebAssembly module.
+   */
   | { type: 'container'; sizeBytes: number; isVideo: boolean; mediainfo: string }
 
 export type DecoderRequest =
@@ -25,5 +28,8 @@ export type DecoderRequest =
   | { type: 'range'; bytes: Uint8Array }
 
 export type DecoderResponse =
-  /** `bytes` is empty if the file is damaged, or doesn't contain what the job looks for. */
+  /**
+   * In a result, `bytes` is empty if the file is corrupt or doesn't contain the requested
+   * information.
+   */
   { type: 'result'; bytes: Uint8Array; residentBytes: number } | { type: 'read'; range: ByteRange }

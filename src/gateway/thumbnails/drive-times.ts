@@ -1,4 +1,4 @@
-/** Looks up the capture times of files of the drive, and reads those that the cache doesn't have. */
+/** Looks up the capture times of files on the drive, and reads the ones that are not cached. */
 import { childController, DpsError, forEachConcurrently } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
 import type { PathInfo } from '../../drive/index.js'
@@ -11,18 +11,22 @@ export interface DriveTimesComponents {
 }
 
 export interface DriveTimesOptions {
-  /** The caller, its scope and its signal. */
+  /** The caller's identity, scope and abort signal. */
   call: NonNullable<Parameters<NamespaceFiles['stat']>[1]>
-  /** After this time, no more files are read. The nodes that have them may be offline. */
+  /**
+   * Time budget, in milliseconds, after which no more files are read. It is needed because the
+   * nodes that store them may be offline.
+   */
   readingMs: number
   filesAtOnce: number
-  /** See {@link CaptureTimes.read}. */
+  /** The requester, for fair queueing. See {@link CaptureTimes.read}. */
   party?: string
 }
 
 /**
- * Returns the capture times of files by their CIDs. Files that are gone, or can't be read in time, are left out. So are
- * cold files whose time is not in the cache: the order of a folder is not worth downloading them.
+ * Returns the capture times of files, keyed by CID. Files that no longer exist or can't be read in
+ * time are omitted. Uncached files in cold storage are omitted too, because sorting a folder
+ * doesn't justify downloading them.
  */
 export async function timesOf(
   { namespace, captureTimes }: DriveTimesComponents,
@@ -45,7 +49,7 @@ export async function timesOf(
     if (signal.aborted || (await namespace.stat(path, call)).vault !== undefined) return
     const content = await namespace.open(path, { ...call, signal, isBackground: true })
     try {
-      // The file may have been replaced meanwhile.
+      // The file may have been replaced in the meantime.
       const cid = formatCid(content.info.cid)
       times.set(cid, await captureTimes.read(cid, content, { signal, party }))
     } finally {

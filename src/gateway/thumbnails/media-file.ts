@@ -1,4 +1,7 @@
-/** A picture or video that is read in parts. Its kind comes from its bytes, because caches know only its CID. */
+/**
+ * Ranged reads and format detection for images and videos. The format is detected from the data
+ * rather than the name, because caches identify a file only by its CID.
+ */
 import type { AbortOptions } from '../../base/index.js'
 import type { ByteRange } from '../http/ranges.js'
 
@@ -7,7 +10,7 @@ export interface MediaFile {
   stream(range: ByteRange & AbortOptions): AsyncIterable<Uint8Array>
 }
 
-/** The range ends early where the file ends. */
+/** Reads a byte range into one buffer. The range is truncated at the end of the file. */
 export async function readRange(
   file: MediaFile,
   range: ByteRange & AbortOptions,
@@ -22,13 +25,16 @@ export async function readRange(
   return bytes
 }
 
-/** The names of ffmpeg. `mov` includes MP4 and 3GP, and `matroska` includes WebM. */
+/** The name of an ffmpeg demuxer. `mov` includes MP4 and 3GP, and `matroska` includes WebM. */
 export type Demuxer = 'mov' | 'matroska' | 'avi'
 
-/** `bitmap` stands for the formats that libvips reads: JPEG, PNG, WebP and GIF. */
+/**
+ * A supported image or video format. `bitmap` stands for the formats that libvips reads: JPEG, PNG,
+ * WebP and GIF.
+ */
 export type MediaFormat = 'bitmap' | 'heic' | 'avif' | Demuxer
 
-/** The first match counts. */
+/** The magic bytes of each format. The first match wins. */
 const SIGNATURES: [MediaFormat, RegExp][] = [
   ['bitmap', /^(\xff\xd8|\x89PNG|RIFF.{4}WEBP|GIF8)/s],
   ['heic', /^.{4}ftyp(hei[cxms]|hev[cx]|mif1|msf1)/s],
@@ -42,16 +48,24 @@ const SIGNATURES: [MediaFormat, RegExp][] = [
 /** The number of bytes at the start of a file that {@link formatOf} needs. */
 export const SIGNATURE_BYTES = 12
 
+/**
+ * Detects the format of a file from its first bytes. Returns undefined if it is not a supported
+ * image or video.
+ */
 export function formatOf(head: Uint8Array): MediaFormat | undefined {
   const text = Buffer.from(head.subarray(0, SIGNATURE_BYTES)).toString('latin1')
   return SIGNATURES.find(([, signature]) => signature.test(text))?.[0]
 }
 
+/** Checks whether a format is a video container. */
 export function isVideo(format: MediaFormat): format is Demuxer {
   return format === 'mov' || format === 'matroska' || format === 'avi'
 }
 
-/** Whether a name is that of a picture or video that may have a capture time. */
+/**
+ * Checks whether a file name has the extension of an image or video format that may include a
+ * capture time.
+ */
 export function isMediaName(name: string): boolean {
   return /\.(jpe?g|hei[cf]|hif|avif|png|webp|mp4|m4v|mov|3gp|mkv|webm|avi)$/i.test(name)
 }

@@ -1,6 +1,6 @@
 /**
- * Thumbnails and previews of pictures and videos. They are made when somebody first looks at them, one at a time,
- * and kept in the node's database by the CID of the file.
+ * Thumbnails and previews of images and videos. They are generated on first request, one at a time,
+ * and cached in the node's database under the file's CID.
  */
 import {
   type AbortOptions,
@@ -25,47 +25,75 @@ import {
 import { PictureCache, type PictureCacheInit } from './picture-cache.js'
 import { videoFrame } from './video-frame.js'
 
-/** Larger pictures get none. Videos may have any size. */
+/** Maximum size, in bytes, of an image that gets a thumbnail. There is no limit for videos. */
 export const PICTURE_BYTES_MAX = 40_000_000
-/** The longest side: for a tile on a screen with two pixels per point, and for the whole screen. */
+/**
+ * Length, in pixels, of the longest side. A thumbnail fills a tile on a 2x display, and a preview
+ * fills the whole screen.
+ */
 const SIDES = { thumbnail: 480, preview: 2048 }
-/** With less free memory, not even an ordinary photo can be decoded. */
+/** Minimum free memory for decoding. With less, not even an ordinary photo can be decoded. */
 const MEMORY_BYTES_MIN = 160 * 2 ** 20
-/** Enough for a frame of a video in 4K. */
+/** Memory limit for ffmpeg, which is enough for one frame of a 4K video. */
 const FFMPEG_BYTES_MAX = 288 * 2 ** 20
-/** A HEIC of 48 megapixels takes 7 s on an idle server, and several times as long on a small NAS. */
+/**
+ * Time limit for decoding one file. A 48-megapixel HEIC takes 7 s on an idle server, and several
+ * times as long on a small NAS.
+ */
 const TIMEOUT_MS = 50_000
-/** A picture whose bytes arrive more slowly is tried again later, because others wait. */
+/**
+ * Time limit for reading an image. A slower read is abandoned and can be retried later, because
+ * other images are waiting.
+ */
 const READ_MS = 10_000
-/** Kept in place of a thumbnail that can't be made, so that nobody tries again. */
+/**
+ * Placeholder for a thumbnail that can't be generated. After a decoding failure it is cached for a
+ * while, so that the attempt is not repeated on every request.
+ */
 const NONE = new Uint8Array()
 
-/** A picture or video that may be on other nodes. */
+/** An image or video, whose data may be stored on other nodes. */
 export interface Picture {
-  /** Resolves when the picture may enter the queue. Until then, other pictures come first. */
+  /** Resolves when the image may enter the decoding queue. Until then, other images go first. */
   begin(): Promise<void>
   file: MediaFile
 }
 
 export interface ThumbnailsInit extends PictureCacheInit {
   decoders: DecoderFiles
-  /** Pictures that need more memory than this get no thumbnail. @default {@link decoderMemoryBytes} */
+  /**
+   * Returns the memory limit for decoding. Images that need more don't get a thumbnail.
+   * @default {@link decoderMemoryBytes}
+   */
   memoryBytes?: () => number
 }
 
 export interface ThumbnailOptions extends AbortOptions {
-  /** @default 'thumbnail' */
+  /**
+   * Which of the two sizes to return.
+   * @default 'thumbnail'
+   */
   size?: keyof typeof SIDES
-  /** Who asks. The pictures of different parties take turns. */
+  /**
+   * The requester, for fair queueing: images of different requesters are processed in round-robin
+   * order.
+   */
   party?: string
-  /** Called if there is no thumbnail only because this decoder is not installed. */
+  /** Called if the only reason that there is no thumbnail is that this decoder is not installed. */
   onMissing?(decoder: DecoderName): void
-  /** Called and awaited if this call has read the picture. Its failure is ignored. */
+  /**
+   * Called and awaited if the thumbnail was not cached, so that the image has just been read.
+   * Errors from it are ignored.
+   */
   onMade?(): Promise<unknown>
 }
 
 type Decode = (side: number) => Promise<Uint8Array>
 
+/**
+ * Generates and caches thumbnails and previews, using a decoder process for images and ffmpeg for
+ * videos.
+ */
 export class Thumbnails {
   readonly #init: ThumbnailsInit
   readonly #cache: PictureCache
@@ -79,6 +107,7 @@ export class Thumbnails {
     this.#process = new DecoderProcess(init.decoders.script, TIMEOUT_MS)
   }
 
+  /** Cancels running and queued work, and terminates the decoder process. */
   async stop(): Promise<void> {
     const closing = this.#making.close()
     this.#stopping.abort(
@@ -89,10 +118,10 @@ export class Thumbnails {
   }
 
   /**
-   * Returns the thumbnail of a picture as JPEG, or undefined if there can't be one.
+   * Returns the thumbnail of an image or video as a JPEG, or undefined if none can be generated.
    *
-   * @param picture only read if there is no thumbnail yet
-   * @throws UNAVAILABLE if it can't be made now, but perhaps later
+   * @param picture the source file, which is only read if the thumbnail is not cached
+   * @throws UNAVAILABLE if it can't be generated right now, but a retry may succeed
    */
   async get(
     cid: string,
@@ -109,7 +138,7 @@ export class Thumbnails {
   async #make(cid: string, picture: Picture, options: ThumbnailOptions): Promise<Uint8Array> {
     const { size = 'thumbnail', party = '', onMissing, ...reading } = options
     await picture.begin()
-    // Outside of the queue, so that a file on a node that is away keeps no others waiting.
+    // This read happens outside the queue, so that a file on an offline node doesn't block others.
     const head = await readRange(picture.file, { ...reading, offset: 0, length: SIGNATURE_BYTES })
     const format = formatOf(head)
     if (format === undefined || format === 'avif') return NONE
@@ -119,7 +148,8 @@ export class Thumbnails {
       return NONE
     }
     return await this.#making.run(party, async () => {
-      // A request that was waiting may have made it, or its browser may be gone.
+      // While this request was queued, another may have generated the thumbnail, or the browser may
+      // have disconnected.
       options.signal?.throwIfAborted()
       const known = await this.#cache.get(size, cid)
       if (known !== undefined) return known
@@ -130,7 +160,10 @@ export class Thumbnails {
     })
   }
 
-  /** @returns the name of the decoder if it is not installed */
+  /**
+   * Returns the function that decodes a file of this format, or the name of the required decoder if
+   * it is not installed.
+   */
   #decoderOf(format: MediaFormat, file: MediaFile): Decode | DecoderName {
     if (isVideo(format)) {
       const ffmpeg = findFfmpeg()
@@ -166,7 +199,8 @@ export class Thumbnails {
     }
     const isReused = this.#process.isRunning
     const made = await attempt()
-    // Earlier pictures may have fragmented the memory that this one needs.
+    // Retry in a fresh process, because earlier images may have fragmented the memory that this one
+    // needs.
     const retried = isReused && made?.length === 0 ? await attempt() : made
     freeMemory(bytes)
     return retried ?? NONE
@@ -176,13 +210,17 @@ export class Thumbnails {
     file: MediaFile,
     job: { side: number; ffmpeg: string; demuxer: Demuxer },
   ): Promise<Uint8Array> {
-    // The idle decoder of pictures stays, because folders mix photos and videos, unless ffmpeg needs its memory.
+    // Keep the idle image decoder running, because folders mix photos and videos, unless ffmpeg
+    // needs its memory.
     if (this.#memoryBytes() < FFMPEG_BYTES_MAX + KEPT_BYTES_MAX) await this.#process.end()
     const memoryBytes = Math.min(FFMPEG_BYTES_MAX, this.#memoryBytes())
     return await videoFrame({ ...job, file, memoryBytes, timeoutMs: TIMEOUT_MS }, this.#stopping)
   }
 
-  /** @throws UNAVAILABLE if there is too little */
+  /**
+   * Returns the memory, in bytes, that is available for decoding.
+   * @throws UNAVAILABLE if it is below the minimum
+   */
   #memoryBytes(): number {
     const bytes = (this.#init.memoryBytes ?? decoderMemoryBytes)()
     if (bytes >= MEMORY_BYTES_MIN) return bytes

@@ -1,17 +1,23 @@
-/** The first frame of a video, by the ffmpeg of this machine. The video may be hostile: see SECURITY.md. */
+/**
+ * Extracts the first frame of a video with the ffmpeg installed on this machine. The video may be
+ * malicious; see SECURITY.md.
+ */
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { DpsError } from '../../base/index.js'
 import type { Demuxer, MediaFile } from './media-file.js'
 import { VideoSource } from './video-source.js'
 
-/** The decoders for what phones and cameras record. ffmpeg has hundreds of others, which few people check. */
+/**
+ * The allowed codecs, which cover what phones and cameras record. ffmpeg has hundreds of others,
+ * which get little security review.
+ */
 const CODECS = 'h264,hevc,vp8,vp9,libdav1d,mpeg4,h263,mjpeg,prores'
 const PIXELS_MAX = 8192 * 4352
 const JPEG_BYTES_MAX = 4_000_000
 
 export interface FrameJob {
-  /** The path of the program. */
+  /** Path of the ffmpeg executable. */
   ffmpeg: string
   file: MediaFile
   demuxer: Demuxer
@@ -24,14 +30,16 @@ function commandOf({ ffmpeg, demuxer, side, memoryBytes, timeoutMs }: FrameJob):
   const scale = `scale='min(${side},iw)':'min(${side},ih)':force_original_aspect_ratio=decrease`
   const args = [
     `-nostdin -loglevel quiet -max_alloc ${Math.floor(memoryBytes)} -filter_threads 1`,
-    // ffmpeg never guesses the format, so it reads no playlist. `mov` could name other files.
+    // The format is fixed rather than probed, so ffmpeg never reads a playlist. A `mov` file could
+    // otherwise reference other files.
     `-f ${demuxer} -format_whitelist ${demuxer}${demuxer === 'mov' ? ' -enable_drefs 0' : ''}`,
     `-protocol_whitelist http,tcp -codec_whitelist ${CODECS} -max_pixels ${PIXELS_MAX}`,
     '-threads 1 -i http://127.0.0.1:1/video',
     `-map 0:V:0 -frames:v 1 -vf ${scale} -threads 1 -pix_fmt yuvj420p -q:v 5 -f mjpeg pipe:1`,
   ].flatMap((line) => line.split(' '))
   if (process.platform !== 'linux') return [ffmpeg, ...args]
-  // The limit of CPU time also holds if the node is killed. A core dump would contain the video.
+  // The CPU time limit still applies if the node is killed. Core dumps are disabled because they
+  // would contain the video.
   const limits = [
     `-d ${Math.floor(memoryBytes / 1024)}`,
     `-t ${Math.ceil(timeoutMs / 1000)}`,
@@ -42,8 +50,9 @@ function commandOf({ ffmpeg, demuxer, side, memoryBytes, timeoutMs }: FrameJob):
 }
 
 /**
- * @returns a JPEG, or no bytes if the video is damaged, or needs too much time or memory
- * @throws UNAVAILABLE if the video can't be read now, or ffmpeg can't be started
+ * Runs ffmpeg to render the first frame of a video.
+ * @returns a JPEG, or an empty array if the video is corrupt or needs too much time or memory
+ * @throws UNAVAILABLE if the video can't be read right now, or ffmpeg can't be started
  */
 export async function videoFrame(
   job: FrameJob,
@@ -54,7 +63,7 @@ export async function videoFrame(
   try {
     const [program, ...args] = commandOf(job)
     const { stdout } = await promisify(execFile)(program!, args, {
-      // The node's own environment may contain keys.
+      // The node's own environment is not inherited, because it may contain secrets.
       env: { http_proxy: proxy },
       encoding: 'buffer',
       maxBuffer: JPEG_BYTES_MAX,

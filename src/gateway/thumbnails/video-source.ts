@@ -1,8 +1,10 @@
 /**
- * Gives one file to ffmpeg. Phones write the index of a video at its end, so ffmpeg must seek, which a pipe can't.
+ * Serves a single file to ffmpeg. Phones write a video's index at the end of the file, so ffmpeg
+ * has to seek, which rules out a pipe.
  *
- * This is an HTTP proxy on loopback that answers every address with that file. So ffmpeg requests nothing from other
- * hosts, and the password is in its environment. Other users of the machine could read it in a command line.
+ * The server is an HTTP proxy on the loopback interface that responds to every URL with that file.
+ * As a result, ffmpeg can't request anything from other hosts, and the password can be passed in
+ * its environment. On a command line, it would be visible to other users of the machine.
  */
 import { randomUUID, timingSafeEqual } from 'node:crypto'
 import { once } from 'node:events'
@@ -13,11 +15,18 @@ import { DpsError } from '../../base/index.js'
 import { type ByteRange, contentRange, parseRanges } from '../http/ranges.js'
 import { type MediaFile, readRange } from './media-file.js'
 
-/** Enough for the index of a video of several hours, and a frame. */
+/**
+ * Maximum number of bytes that ffmpeg may read, which is enough for one frame and the index of a
+ * video several hours long.
+ */
 const READ_BYTES_MAX = 96 * 2 ** 20
-/** ffmpeg asks for the whole rest of the file, and hangs up when it has enough. So nothing is read far ahead. */
+/**
+ * Size of each read. ffmpeg requests the entire rest of the file and disconnects once it has
+ * enough, so reading far ahead would be wasted.
+ */
 const PIECE_BYTES = 2 ** 20
 
+/** A password-protected HTTP proxy on loopback that serves byte ranges of one video to ffmpeg. */
 export class VideoSource {
   readonly #file: MediaFile
   readonly #login = `ffmpeg:${randomUUID()}`
@@ -30,17 +39,23 @@ export class VideoSource {
     this.#file = file
   }
 
-  /** Whether a read has failed or still waits. Then a failure of ffmpeg says nothing about the video. */
+  /**
+   * Whether a read has failed or is still pending. If so, an ffmpeg failure doesn't mean that the
+   * video is corrupt.
+   */
   get lacksBytes(): boolean {
     return this.#unfinishedReads > 0
   }
 
-  /** @returns the value for `http_proxy` */
+  /**
+   * Starts the proxy on a free port, and returns its URL with credentials, for use as `http_proxy`.
+   */
   async listen(): Promise<string> {
     await once(this.#server.listen(0, '127.0.0.1'), 'listening')
     return `http://${this.#login}@127.0.0.1:${(this.#server.address() as AddressInfo).port}`
   }
 
+  /** Stops the proxy, closes its connections and aborts pending reads. */
   close(): void {
     this.#closing.abort()
     this.#server.close()
@@ -65,7 +80,8 @@ export class VideoSource {
       'content-range': contentRange(range, sizeBytes),
       'content-length': range.length,
     })
-    // Most answers end because ffmpeg hangs up. `lacksBytes` tells about the other errors.
+    // Most responses end because ffmpeg disconnects. Other errors are reported through
+    // `lacksBytes`.
     pipeline(this.#pieces(range), response).catch(() => {})
   }
 

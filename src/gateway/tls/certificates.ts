@@ -1,6 +1,6 @@
 /**
- * The certificate with which the API answers other machines: one that the user has given, or one that this node signs
- * with the authority of its cluster and renews by itself.
+ * Manages the TLS certificate that the API presents to other machines. It is either supplied by the
+ * user, or signed by this node with the cluster's certificate authority and renewed automatically.
  */
 
 import { createHash, generateKeyPairSync, randomBytes } from 'node:crypto'
@@ -32,60 +32,88 @@ import {
 } from './node-certificate.js'
 
 /**
- * People install the authority once, so no clock may decide when it is valid. RFC 5280, 4.1.2.5, gives this end to a
- * certificate that doesn't expire.
+ * Validity period of the certificate authority. It is unlimited, because users install the
+ * authority only once and its validity must not depend on any clock. RFC 5280, 4.1.2.5, specifies
+ * this end date for certificates that don't expire.
  */
 const AUTHORITY_VALIDITY = { fromMs: 0, untilMs: Date.UTC(9999, 11, 31, 23, 59, 59) }
-/** Clocks differ. */
+/** How far a certificate is backdated, to allow for clock skew. */
 const EARLIER_MS = 2 * DAY_MS
 const NODE_MS = 90 * DAY_MS
-/** A certificate is replaced this long before it expires. */
+/** How long before its expiry a certificate is renewed. */
 const RENEWAL_MS = 14 * DAY_MS
-/** The most that a certificate reaches back. Apple's systems refuse those that are valid for more than 825 days. */
+/**
+ * Maximum backdating when the time is uncertain. Apple's systems reject certificates that are valid
+ * for more than 825 days.
+ */
 const DOUBT_MS_MAX = 700 * DAY_MS
-/** The addresses, the name and the clock of this machine, or the given files, may have changed. */
+/**
+ * Interval between checks for changes to this machine's addresses, name and clock, or to the
+ * supplied certificate files.
+ */
 const LOOK_MS = 10_000
 const RETRY_MS = 5_000
 
 export interface CertificatesComponents {
   authorities: Pick<AuthorityStore, 'open' | 'onChange'>
-  /** Keeps the node's own certificate across restarts. @default it is not kept */
+  /**
+   * Table that persists the node's own certificate across restarts.
+   *
+   * @default the certificate is not persisted
+   */
   table?: CertificateTable | undefined
-  /** The cluster's time. */
+  /** The cluster's clock. */
   clock: Clock
-  /** @default those of the system */
+  /**
+   * Source of this machine's time, host name and addresses.
+   *
+   * @default the operating system
+   */
   machine?: { now(): number; hostname(): string; addresses(): string[]; offered(): string[] }
   timers: Timers
   log: Log
 }
 
 export interface CertificatesInit {
-  /** PEM files. Without them, the cluster's own authority signs. */
+  /**
+   * Paths of user-supplied PEM files. If undefined, the cluster's own authority signs a
+   * certificate.
+   */
   files: { certificate: string; key: string } | undefined
-  /** Returns the name of this node. May be empty. */
+  /** Returns this node's name, which may be empty. */
   name(): string
-  /** Further names of this machine. */
+  /** Additional host names of this machine. */
   hosts: readonly string[]
-  /** The certificate is also valid for these domains, and for each name directly below them. @default none */
+  /**
+   * Domains for which the certificate is also valid, including their direct subdomains.
+   *
+   * @default none
+   */
   domains?: readonly string[]
   /** Called with each new certificate. */
   onChange(context: SecureContextOptions): void
 }
 
+/**
+ * Background worker that obtains the API's certificate and replaces it when it nears expiry or no
+ * longer matches the machine.
+ */
 export class Certificates extends WorkerPart {
   readonly #components: CertificatesComponents
   readonly #init: CertificatesInit
   protected readonly worker: PacedWorker
   #authority: CertificateAuthority | undefined
   readonly #machine: NonNullable<CertificatesComponents['machine']>
-  /** The SHA-256 of the certificate and key that are in use. Empty while there are none. */
+  /**
+   * SHA-256 of the certificate and key currently in use, or an empty string if there are none yet.
+   */
   #servedHash = ''
   /** The certificate that this node has signed. */
   #own: NodeCertificate | undefined
   #isSaved = true
-  /** The host that {@link address} has returned last. */
+  /** The host that {@link address} returned most recently. */
   #announced: string | undefined
-  /** Waiting for the next attempt to get a certificate. */
+  /** Callbacks that are waiting for the result of the next attempt to get a certificate. */
   readonly #waiting = new Set<(error?: unknown) => void>()
 
   constructor(components: CertificatesComponents, init: CertificatesInit) {
@@ -112,14 +140,17 @@ export class Certificates extends WorkerPart {
     })
   }
 
-  /** The certificate that people install on their devices, in PEM. Undefined with a given certificate. */
+  /**
+   * The authority's certificate in PEM, for users to install on their devices, and its fingerprint.
+   * Undefined if the user supplied a certificate.
+   */
   get authority(): { pem: string; fingerprint: string } | undefined {
     if (this.#authority === undefined) return undefined
     const { certificate } = this.#authority
     return { pem: pemOf(certificate), fingerprint: fingerprintOf(certificate) }
   }
 
-  /** Resolves when there is a certificate. Rejects with the reason if the next attempt to get one fails. */
+  /** Resolves once a certificate is available. Rejects if the next attempt to get one fails. */
   async ready({ signal }: AbortOptions): Promise<void> {
     if (this.#servedHash !== '') return
     let tell!: (error?: unknown) => void
@@ -132,19 +163,20 @@ export class Certificates extends WorkerPart {
   }
 
   /**
-   * How other machines reach the API, and with which authority.
+   * Returns the URLs at which other machines can reach the API, and the fingerprint of the
+   * certificate authority.
    *
-   * @param only the host on which the API listens, unless it listens on all
+   * @param only the host that the API listens on, or undefined if it listens on all addresses
    */
   address(port: number, only?: string): { url: string; ca: string; otherUrls: string[] } {
     const known = this.#authority?.hosts
-    // The cluster's authority signs for no public address.
+    // The cluster's authority can't sign for public addresses.
     const isSigned = (host: string) => known === undefined || isLocalHost(host, known)
     const addresses = only === undefined ? this.#machine.offered() : [only]
     const name = this.#machine.hostname().toLowerCase()
     const host =
       [...this.#init.hosts, ...addresses, name].find(isSigned) ?? `${name.split('.')[0]}.local`
-    // The address may be newer than the certificate.
+    // The current certificate may not cover this address yet.
     this.#announced = host
     if (known !== undefined && !this.#own?.hosts.includes(host)) this.worker.wake()
     const urlFor = (own: string) => `https://${own.includes(':') ? `[${own}]` : own}:${port}`
@@ -162,7 +194,10 @@ export class Certificates extends WorkerPart {
     return LOOK_MS
   }
 
-  /** Returns the current or stored certificate while it is good, and otherwise signs a new one. */
+  /**
+   * Returns the current or stored certificate if it is still suitable, and otherwise signs a new
+   * one.
+   */
   async #ownCertificate(options: AbortOptions): Promise<NodeCertificate> {
     const { authorities, clock, table } = this.#components
     const authority = await authorities.open(
@@ -186,7 +221,7 @@ export class Certificates extends WorkerPart {
   #isGood({ hosts: signed, fromMs, untilMs }: NodeCertificate, hosts: string[]): boolean {
     const required = [
       ...this.#init.hosts,
-      // A machine picks a random link-local address whenever DHCP is slow.
+      // Ignore link-local addresses, because a machine picks a random one whenever DHCP is slow.
       ...this.#machine.offered().filter((address) => !address.startsWith('169.254.')),
       ...(this.#announced === undefined ? [] : [this.#announced]),
     ]
@@ -197,7 +232,10 @@ export class Certificates extends WorkerPart {
     )
   }
 
-  /** A full disk must not keep the certificate from being used. After an error, the next check tries again. */
+  /**
+   * Saves the certificate if it is not saved yet. Errors are only logged and the next check
+   * retries, because a full disk must not keep the certificate from being used.
+   */
   async #save(own: NodeCertificate): Promise<void> {
     const { table, log } = this.#components
     if (this.#isSaved || table === undefined) return
@@ -209,7 +247,10 @@ export class Certificates extends WorkerPart {
     }
   }
 
-  /** If the time is in doubt, the certificate is valid at each of the times that may be the right one. */
+  /**
+   * Returns the validity period for a new certificate. If the clocks disagree, it covers every time
+   * that could be correct.
+   */
   #validity(): { fromMs: number; untilMs: number } {
     const { clock } = this.#components
     const nowMs = clock.now()
@@ -218,7 +259,10 @@ export class Certificates extends WorkerPart {
     return { fromMs, untilMs: nowMs + NODE_MS }
   }
 
-  /** The names of this machine for which a new authority should be able to sign. */
+  /**
+   * Returns the host names of this machine that a new certificate authority should be allowed to
+   * sign for.
+   */
   authorityHosts(): string[] {
     return [...this.#names(), ...this.#init.hosts, ...(this.#init.domains ?? [])]
   }
@@ -243,14 +287,19 @@ export class Certificates extends WorkerPart {
   }
 }
 
-/** @param names for which it may sign, besides those that only exist in local networks */
+/**
+ * Creates a certificate authority with a new P-256 key.
+ *
+ * @param names host names that it may sign for, in addition to those reserved for local networks
+ */
 export async function newAuthority(
   names: readonly string[],
   nowMs: number,
 ): Promise<CertificateAuthority> {
   const { createAuthority } = await import('./x509.js')
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'prime256v1' })
-  // Devices list authorities by name, and two of them may be from the same day.
+  // Add a random suffix, because devices list authorities by name and two may be created on the
+  // same day.
   const name = `dps-node ${new Date(nowMs).toISOString().slice(0, 10)} ${randomBytes(3).toString('hex')}`
   const hosts = [...new Set(names)]
   const certificate = createAuthority(name, privateKey, { names: hosts, ...AUTHORITY_VALIDITY })
@@ -284,7 +333,7 @@ function pemOf(certificate: Uint8Array): string {
   return `-----BEGIN CERTIFICATE-----\n${text}\n-----END CERTIFICATE-----\n`
 }
 
-/** SHA-256 in hexadecimal digits. */
+/** Returns the SHA-256 fingerprint of a certificate in hexadecimal. */
 function fingerprintOf(certificate: Uint8Array): string {
   return createHash('sha256').update(certificate).digest('hex')
 }

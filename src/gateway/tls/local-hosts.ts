@@ -1,8 +1,11 @@
-/** The names and addresses that exist only in local networks. */
+/** Domain names and IP ranges that exist only in local networks. */
 import { isIP } from 'node:net'
 import ipaddr from 'ipaddr.js'
 
-/** Names for which the authority may sign: a stolen key can't pretend to be a web site of others. */
+/**
+ * Local domains that the authority may sign for. The restriction keeps a stolen key from
+ * impersonating public websites.
+ */
 export const LOCAL_DOMAINS = ['localhost', 'local', 'lan', 'home', 'internal', 'home.arpa']
 export const LOCAL_NETWORKS = [
   '127.0.0.0/8',
@@ -16,7 +19,10 @@ export const LOCAL_NETWORKS = [
   'fe80::/10',
 ]
 
-/** Whether the authority may sign for this host. */
+/**
+ * Returns whether the authority may sign for a host: a local IP address, or a name within a local
+ * domain or one of `names`.
+ */
 export function isLocalHost(host: string, names: readonly string[]): boolean {
   if (isIp(host)) return LOCAL_NETWORKS.some((network) => isInNetwork(host, network))
   return [...LOCAL_DOMAINS, ...names].some((own) => host === own || host.endsWith(`.${own}`))
@@ -28,7 +34,9 @@ function isInNetwork(address: string, network: string): boolean {
   return own.kind() === first.kind() && own.match(first, bits)
 }
 
-/** Certificates have no place for the zone of an address. */
+/**
+ * Returns whether a host is an IP address without a zone id, which certificates can't represent.
+ */
 export function isIp(host: string): boolean {
   return isIP(host) !== 0 && !host.includes('%')
 }

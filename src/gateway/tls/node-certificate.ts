@@ -1,6 +1,7 @@
 /**
- * The certificate that a node has signed for itself. A browser remembers that its user has accepted one particular
- * certificate, so the node stores it and replaces it as rarely as it can.
+ * The certificate that a node has signed for itself. A browser remembers a user's security
+ * exception for one specific certificate, so the node stores its certificate and replaces it as
+ * rarely as possible.
  */
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import type { Table } from '../../base/index.js'
@@ -8,7 +9,7 @@ import { networkOf } from '../../parsing/index.js'
 import { isIp } from './local-hosts.js'
 
 const KEY = 'certificate'
-/** Maximum number of addresses in a certificate that the machine no longer has. */
+/** Maximum number of the machine's former addresses to keep in a certificate. */
 const FORMER_ADDRESSES_MAX = 16
 
 export type CertificateTable = Pick<Table, 'get' | 'put'>
@@ -18,24 +19,25 @@ export interface NodeCertificate {
   cert: string
   /** The private key, as PKCS #8 in PEM. */
   key: string
-  /** The SHA-256 fingerprint of its authority, in hexadecimal digits. */
+  /** The SHA-256 fingerprint of the signing authority, in hexadecimal. */
   authority: string
-  /** The names and IP addresses for which it is valid. */
+  /** The host names and IP addresses for which the certificate is valid. */
   hosts: string[]
   fromMs: number
   untilMs: number
 }
 
+/** Stores the node's certificate, private key and hosts, replacing any stored earlier. */
 export function saveCertificate(table: CertificateTable, own: NodeCertificate): Promise<void> {
   const { cert, key, hosts } = own
   return table.put(KEY, Buffer.from(JSON.stringify({ cert, key, hosts })))
 }
 
 /**
- * Returns the stored certificate. Returns undefined if there is none, if it is unreadable or corrupt, or if another
- * authority has signed it.
+ * Loads the stored certificate. Returns undefined if there is none, if it is unreadable or corrupt,
+ * or if it was signed by a different authority.
  *
- * @param authority the certificate of the current authority, in DER, and its fingerprint
+ * @param authority the current authority's certificate in DER, and its fingerprint
  */
 export async function loadCertificate(
   table: CertificateTable,
@@ -63,10 +65,11 @@ export async function loadCertificate(
 }
 
 /**
- * Whether a certificate for `signed` is still good for a machine with these hosts.
+ * Returns whether a certificate issued for `signed` still covers a machine with these hosts.
  *
- * The names must be the same. Addresses may disappear, and new ones count only if they are `required`, or are in a new
- * IPv6 subnet. So neither the networks of containers nor temporary IPv6 addresses (RFC 8981) replace a certificate.
+ * The host names must match exactly. Addresses may disappear, and a new address matters only if it
+ * is `required` or is in a new IPv6 subnet. Container networks and temporary IPv6 addresses (RFC
+ * 8981) therefore don't trigger a new certificate.
  */
 export function coversHosts(
   signed: readonly string[],
@@ -80,7 +83,10 @@ export function coversHosts(
   return hosts.every(isCovered) && signed.every((host) => isIp(host) || hosts.includes(host))
 }
 
-/** Adds the latest addresses of the previous certificate, because an interface that is down now may come back. */
+/**
+ * Returns `hosts` plus the most recent addresses from the previous certificate, because an
+ * interface that is down now may come back.
+ */
 export function withFormerAddresses(hosts: readonly string[], signed: readonly string[]): string[] {
   const subnets = new Set(hosts.filter(isIp).map(networkOf))
   const former = signed.filter((host) => isIp(host) && !subnets.has(networkOf(host)))

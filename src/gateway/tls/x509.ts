@@ -1,7 +1,7 @@
 /**
- * Creates X.509 certificates (RFC 5280) with ECDSA keys: one for the cluster's certificate authority, and one for each
- * node. `@peculiar/asn1-x509` encodes them, and `node:crypto` signs them. The build writes this file to `dist/x509.cjs`,
- * which only nodes with TLS read.
+ * Creates X.509 certificates (RFC 5280) with ECDSA keys, for the cluster's certificate authority
+ * and for each node. `@peculiar/asn1-x509` encodes them and `node:crypto` signs them. The build
+ * bundles this file separately as `dist/x509.cjs`, which only nodes that use TLS load.
  */
 import {
   createHash,
@@ -16,7 +16,7 @@ import * as x509 from '@peculiar/asn1-x509'
 import ipaddr from 'ipaddr.js'
 import { isIp, LOCAL_DOMAINS, LOCAL_NETWORKS } from './local-hosts.js'
 
-/** RFC 5758, section 3.2. */
+/** OID of the signature algorithm, from RFC 5758, section 3.2. */
 const ECDSA_WITH_SHA256 = '1.2.840.10045.4.3.2'
 const COMMON_NAME = '2.5.4.3'
 
@@ -26,7 +26,10 @@ interface Validity {
 }
 
 /**
- * @param names names of nodes for which it may sign, besides those that only exist in local networks
+ * Creates a self-signed CA certificate whose name constraints limit it to local names and networks.
+ *
+ * @param names host names of nodes that it may sign for, in addition to those reserved for local
+ *   networks
  * @returns the certificate in DER
  */
 export function createAuthority(
@@ -52,8 +55,10 @@ export function createAuthority(
 }
 
 /**
- * @param authority its key is PKCS #8 in DER
- * @param hosts names and IP addresses
+ * Creates a node's TLS server certificate, signed by the authority.
+ *
+ * @param authority the authority's name, and its private key as PKCS #8 in DER
+ * @param hosts the host names and IP addresses to include
  * @returns the certificate in DER
  */
 export function createNodeCertificate(
@@ -62,7 +67,8 @@ export function createNodeCertificate(
   { hosts, ...validity }: Validity & { hosts: readonly string[] },
 ): Uint8Array {
   const key = createPrivateKey({ key: Buffer.from(authority.key), format: 'der', type: 'pkcs8' })
-  // The library reads no IPv6 address that ends like one of IPv4.
+  // Normalize IP addresses, because the library can't parse an IPv6 address that ends in IPv4
+  // notation.
   const names = hosts.map(
     (host) =>
       new x509.GeneralName(
@@ -90,7 +96,7 @@ function certificate(
 ): Uint8Array {
   const algorithm = new x509.AlgorithmIdentifier({ algorithm: ECDSA_WITH_SHA256 })
   const serial = new Uint8Array(randomBytes(16))
-  // A positive number without a leading zero.
+  // Make the serial number positive, without a leading zero byte.
   serial[0] = (serial[0]! & 0x3f) | 0x40
   const tbsCertificate = new x509.TBSCertificate({
     version: x509.Version.v3,
@@ -126,7 +132,7 @@ function nameOf(utf8String: string): x509.Name {
   return new x509.Name([new x509.RelativeDistinguishedName([pair])])
 }
 
-/** RFC 5280, section 4.1.2.5.2, forbids fractions of seconds. */
+/** Rounds a time down to whole seconds, because RFC 5280, section 4.1.2.5.2, forbids fractions. */
 function wholeSecond(ms: number): Date {
   return new Date(Math.floor(ms / 1000) * 1000)
 }

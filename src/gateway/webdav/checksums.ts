@@ -1,4 +1,7 @@
-/** The header `OC-Checksum`, with which rclone and the clients of ownCloud and Nextcloud protect an upload. */
+/**
+ * Handles the `OC-Checksum` header, which rclone and the ownCloud and Nextcloud clients use to
+ * protect the integrity of an upload.
+ */
 import { createHash } from 'node:crypto'
 import { hashing, UPLOAD_HASH_TYPES } from '../../drive/index.js'
 import { DavError } from './errors.js'
@@ -9,7 +12,10 @@ export interface BodyChecksum {
   digest: Buffer
 }
 
-/** @throws DavError if the request has one that can't be verified */
+/**
+ * Parses the request's `OC-Checksum` header, if present.
+ * @throws DavError if it is malformed or uses an unsupported algorithm
+ */
 export function checksumOf(request: DavRequest): BodyChecksum | undefined {
   const header = headerOf(request, 'oc-checksum')
   if (!header) return undefined
@@ -20,7 +26,10 @@ export function checksumOf(request: DavRequest): BodyChecksum | undefined {
   })
 }
 
-/** Passes the bytes on. @throws DavError after the last one, if they have another checksum */
+/**
+ * Passes the data through while verifying its checksum.
+ * @throws DavError after the last piece if the checksum doesn't match
+ */
 export async function* verified(
   source: AsyncIterable<Uint8Array>,
   checksum: BodyChecksum,
@@ -30,7 +39,10 @@ export async function* verified(
   checkDigest(hash.digest(), checksum)
 }
 
-/** @throws DavError unless the digest is the announced one */
+/**
+ * Compares a computed digest with the checksum that the client sent.
+ * @throws DavError if they differ
+ */
 export function checkDigest(digest: Buffer, checksum: BodyChecksum): void {
   if (digest.equals(checksum.digest)) return
   throw new DavError(400, 'the bytes have another checksum than OC-Checksum', {

@@ -1,4 +1,4 @@
-/** The errors of WebDAV. */
+/** WebDAV errors. */
 import { DpsError, type DpsErrorOptions, type ErrorCode } from '../../base/index.js'
 
 const CODES = {
@@ -17,9 +17,10 @@ const CODES = {
 
 export type DavStatus = keyof typeof CODES
 
+/** An error that is sent to WebDAV clients with a specific HTTP status. */
 export class DavError extends DpsError {
   readonly status: DavStatus
-  /** The name by which RFC 4918 tells errors with the same status apart. */
+  /** The RFC 4918 precondition code, which distinguishes errors that have the same status. */
   readonly condition: string | undefined
 
   constructor(

@@ -1,4 +1,4 @@
-/** GET, PUT, MKCOL, DELETE, COPY and MOVE. */
+/** The WebDAV methods GET, PUT, MKCOL, DELETE, COPY and MOVE. */
 
 import { createHash } from 'node:crypto'
 import { posix } from 'node:path'
@@ -26,9 +26,12 @@ import {
   statOf,
 } from './request.js'
 
-/** Of a request that should have none. */
+/** Maximum number of body bytes that are read from a request that should not have a body. */
 const BODY_BYTES_MAX = 64 * 1024
 
+/**
+ * Handles GET and HEAD by sending the file at the request's path. Folders are rejected with 405.
+ */
 export async function get(request: DavRequest): Promise<void> {
   const { namespace, transfer, http, call, path } = request
   const info = await statOf(request, path)
@@ -44,6 +47,9 @@ export async function get(request: DavRequest): Promise<void> {
   await transfer.send(http, sent, call)
 }
 
+/**
+ * Handles PUT by storing the request body as a file, which replaces any existing file at the path.
+ */
 export async function put(request: DavRequest): Promise<void> {
   const { namespace, http, call, path, dialect } = request
   const hash = dialect.keepsSha1 ? createHash('SHA1') : undefined
@@ -62,7 +68,10 @@ export async function put(request: DavRequest): Promise<void> {
   )
 }
 
-/** Checks the locks and preconditions for a new content at the path of the request, lets `write` commit it, and answers. */
+/**
+ * Checks the locks and preconditions for writing a file at the request's path, calls `write` to
+ * commit it, and sends the response.
+ */
 export async function writeFile(
   request: DavRequest,
   write: (options: { version?: number; attributes: { mtimeNs?: bigint } }) => Promise<void>,
@@ -83,12 +92,15 @@ export async function writeFile(
   await sendWritten(request, path, before === undefined ? 201 : 204)
 }
 
-/** Passes the body of a PUT to `work`. It ends with an error if it isn't what the headers announce. */
+/**
+ * Passes the body of a PUT to `work`. The stream ends with an error if its length or checksum
+ * doesn't match the headers.
+ */
 export function withFileBody(
   request: DavRequest,
   work: (source: AsyncIterable<Uint8Array>) => Promise<void>,
 ): Promise<void> {
-  // The second header belongs to ownCloud's first way to upload in chunks.
+  // `OC-Chunked` belongs to ownCloud's original chunked upload protocol.
   if (['content-range', 'oc-chunked'].some((name) => headerOf(request, name) !== undefined)) {
     throw new DavError(400, 'PUT replaces the whole file')
   }
@@ -99,7 +111,10 @@ export function withFileBody(
   })
 }
 
-/** Finder sends files without a length, but names it in a header of its own. */
+/**
+ * Passes the data through, and throws at the end if its length is not as expected. Finder uploads
+ * without `Content-Length`, but gives the length in a custom header.
+ */
 async function* complete(
   source: AsyncIterable<Uint8Array>,
   expected: string | undefined,
@@ -113,12 +128,16 @@ async function* complete(
   throw new DavError(400, `the file ended after ${bytes} of ${expected} bytes`)
 }
 
-/** In seconds. rclone and the clients of ownCloud send it. */
+/**
+ * Parses an `X-OC-Mtime` header from seconds into nanoseconds. rclone and ownCloud clients send
+ * this header.
+ */
 function mtimeIn(header: string | undefined): bigint | undefined {
   const seconds = /^(\d{1,11})(\.\d+)?$/.exec(header ?? '')?.[1]
   return seconds === undefined ? undefined : BigInt(seconds) * 1_000_000_000n
 }
 
+/** Handles MKCOL by creating a folder. Its parent must already exist. */
 export async function mkcol(request: DavRequest): Promise<void> {
   const { namespace, call, path } = request
   if ((await readBytes(request, BODY_BYTES_MAX)).byteLength > 0) {
@@ -132,6 +151,9 @@ export async function mkcol(request: DavRequest): Promise<void> {
   await sendWritten(request, path, 201)
 }
 
+/**
+ * Handles DELETE by removing a file, or a folder with everything in it, and releasing their locks.
+ */
 export async function remove(request: DavRequest): Promise<void> {
   const { path } = request
   if (path === '/') throw new DavError(403, 'the whole drive can’t be removed')
@@ -150,7 +172,7 @@ async function removeWithLocks(
 ): Promise<void> {
   const { namespace, call } = request
   const held = await request.locks.on(path, { ...call.options, isWithBelow: true })
-  // Changes below a folder don't stop its removal.
+  // Concurrent changes inside a folder don't prevent its removal.
   await namespace.remove(
     path,
     kind === 'directory' ? { recursive: true } : { version },
@@ -159,7 +181,10 @@ async function removeWithLocks(
   await endLocks(request, path, held)
 }
 
-/** A lock belongs to an address, and ends when nothing is there any more. */
+/**
+ * Releases the locks at or under a path that is deleted or moved. A lock belongs to a URL, and must
+ * not outlive the resource there.
+ */
 async function endLocks(
   { locks, call }: DavRequest,
   path: string,
@@ -170,6 +195,7 @@ async function endLocks(
   }
 }
 
+/** Handles COPY of a file or folder. With `Depth: 0`, a folder is created without its contents. */
 export async function copy(request: DavRequest): Promise<void> {
   const { namespace, call, path } = request
   await transferTo(request, async ({ to, info, versions }) => {
@@ -179,6 +205,7 @@ export async function copy(request: DavRequest): Promise<void> {
   })
 }
 
+/** Handles MOVE of a file or folder. Locks on the source are released rather than moved. */
 export async function move(request: DavRequest): Promise<void> {
   const { namespace, locks, call, path } = request
   await checkLocks(request, [path], { isMember: true, isWithBelow: true })
@@ -191,7 +218,9 @@ export async function move(request: DavRequest): Promise<void> {
 }
 
 /**
- * Programs save a file under another name, and then move it. They know no owners, so the replaced file would lose its own.
+ * Copies the owner, mode and extended attributes of a replaced file to the file that is about to
+ * replace it. Applications often save to a temporary name and then move it into place. WebDAV
+ * clients know nothing about ownership, so it would otherwise be lost.
  *
  * @returns the new version of the file that is about to be moved
  */
@@ -205,7 +234,7 @@ async function takeOver(
   if (mode !== own.mode || uid !== own.uid || gid !== own.gid)
     ({ version } = await namespace.setAttributes(path, { mode, uid, gid, version }, call.options))
   for (const [name, value] of user) {
-    // The properties of WebDAV belong to the moved file (RFC 4918, 9.9.1).
+    // WebDAV properties stay with the moved file (RFC 4918, 9.9.1).
     if (name === ATTRIBUTE || own.user?.has(name)) continue
     const attribute = { name, value, expected: version }
     version = (await editing.setUserAttribute(path, attribute, call.options)).version
@@ -215,11 +244,11 @@ async function takeOver(
 
 interface Transfer {
   to: string
-  /** Of the source. */
+  /** The source entry. */
   info: PathInfo
-  /** Set if a file replaces a file. */
+  /** The file at the destination, if a file replaces another file. */
   replaced: PathInfo | undefined
-  /** What the conditions of the request demand. */
+  /** The entry versions that the request's preconditions require. */
   versions: { versionFrom?: number; versionTo?: number }
 }
 
@@ -241,7 +270,8 @@ async function transferTo(
   if (there !== undefined && !mayReplace) throw new DavError(412, `${to} exists`)
   const isReplaced = there !== undefined
   await checkLocks(request, [to], { isMember: !isReplaced, isWithBelow: isReplaced })
-  // A file is replaced at once. A folder isn't mixed with another one.
+  // A file replaces another file atomically. In other cases the destination is removed first, so
+  // that folders are never merged.
   const isFile = info.kind === 'file' && there?.kind === 'file'
   if (isReplaced && !isFile && request.dialect.replacesOnlyFiles)
     throw new DavError(412, `${to} exists`)

@@ -1,16 +1,19 @@
-/** The header `If` (RFC 4918, 10.4): conditions, and the locks that the client knows. */
+/**
+ * Parses the `If` header (RFC 4918, 10.4), which contains preconditions and the lock tokens that
+ * the client submits.
+ */
 import { DavError } from './errors.js'
 
 export interface Condition {
   isNot: boolean
-  /** One of them is set. */
+  /** A lock token. Exactly one of `token` and `etag` is set. */
   token?: string
   etag?: string
 }
 
-/** All conditions must hold, of one of the lists. */
+/** One list of conditions. The header is satisfied if all conditions of at least one list hold. */
 export interface ConditionList {
-  /** The address that it is about. Undefined: that of the request. */
+  /** The URL that the conditions apply to, or undefined for the request's own URL. */
   resource?: string
   conditions: Condition[]
 }
@@ -18,7 +21,10 @@ export interface ConditionList {
 const LISTS_MAX = 100
 const PIECE = /\s*(?:<([^<>]*)>|\[((?:W\/)?"[^"]*")\]|(\()|(\))|(Not)\b)/iy
 
-/** @throws DavError if the header is malformed */
+/**
+ * Parses an `If` header into its condition lists. A missing header yields no lists.
+ * @throws DavError if the header is malformed
+ */
 export function parseIf(header: string | undefined): ConditionList[] {
   if (header === undefined) return []
   const invalid = () => new DavError(400, 'the header If is malformed')

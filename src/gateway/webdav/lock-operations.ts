@@ -1,4 +1,4 @@
-/** LOCK and UNLOCK, and which requests the locks allow. */
+/** The WebDAV methods LOCK and UNLOCK, and the lock checks for other methods. */
 
 import type { PathLock } from '../../drive/index.js'
 import { mayUse } from '../access/principal.js'
@@ -22,6 +22,10 @@ const TTL_MS_MAX = 24 * 3_600_000
 const TTL_MS = 10 * 60_000
 const NOTE_CHARACTERS_MAX = 2048
 
+/**
+ * Handles LOCK. A request with a body acquires a lock, creating an empty file if the path doesn't
+ * exist, and one without a body refreshes an existing lock.
+ */
 export async function lock(request: DavRequest): Promise<void> {
   const { locks, call, path, http } = request
   const ttlMs = ttlIn(headerOf(request, 'timeout'))
@@ -54,8 +58,9 @@ export async function lock(request: DavRequest): Promise<void> {
 }
 
 /**
- * Checks that the caller may take, refresh or release a lock, which keeps others from writing below its path. That
- * path may lie above the one of the request.
+ * Checks that the caller may acquire, refresh or release a lock. This requires access to the whole
+ * subtree, because the lock blocks other writers there. The lock's path may be an ancestor of the
+ * request's path.
  *
  * @throws PERMISSION_DENIED
  */
@@ -63,7 +68,10 @@ function authoriseLock(call: DavRequest['call'], path: string): void {
   call.usePaths([path], { isRecursive: true })
 }
 
-/** Programs lock the name of a new file before they send it. */
+/**
+ * Creates an empty file at the request's path, because clients lock a new file's name before they
+ * upload it.
+ */
 async function createEmpty(request: DavRequest): Promise<void> {
   const { namespace, call, path } = request
   await checkParent(request, path)
@@ -91,16 +99,20 @@ async function sendLock(
   send(http.response, status, 'application/xml; charset=utf-8', text)
 }
 
-/** `Infinite, Second-4100000000` → the first time that is possible, at most a day. */
+/**
+ * Converts a `Timeout` header, such as `Infinite, Second-4100000000`, to a lock lifetime in
+ * milliseconds. The first numeric value is used, capped at one day.
+ */
 function ttlIn(header: string | undefined): number {
   const [, seconds] = /Second-(\d{1,10})/i.exec(header ?? '') ?? []
   if (seconds !== undefined) return Math.min(Math.max(1, Number(seconds)) * 1000, TTL_MS_MAX)
   return header === undefined ? TTL_MS : TTL_MS_MAX
 }
 
+/** Handles UNLOCK by releasing the lock identified by the `Lock-Token` header. */
 export async function unlock(request: DavRequest): Promise<void> {
   const { locks, call, path } = request
-  // npm's webdav leaves out the angle brackets.
+  // The `webdav` npm package omits the angle brackets.
   const token = headerOf(request, 'lock-token')?.replace(/^<(.*)>$/, '$1')
   if (!token) throw new DavError(400, 'the header Lock-Token is missing')
   const held = (await locks.on(path, call.options)).find(({ id }) => TOKEN + id === token)
@@ -116,9 +128,12 @@ export async function unlock(request: DavRequest): Promise<void> {
 }
 
 /**
- * @param isMember the request adds or removes the name, so a lock of the folder counts too
- * @param isWithBelow the request also changes everything below
- * @throws DavError if a condition of the request isn't met, or the client doesn't know the locks of a path
+ * Checks the request's `If` header, and that the client has submitted a lock token for each locked
+ * path that the request would change.
+ * @param options.isMember the request creates or removes the entry, so a lock on the parent folder
+ *   also applies
+ * @param options.isWithBelow the request also changes everything under the path
+ * @throws DavError if a condition doesn't hold, or a required lock token is missing
  */
 export async function checkLocks(
   request: DavRequest,
@@ -138,6 +153,10 @@ export async function checkLocks(
   }
 }
 
+/**
+ * Checks that the parent folder of a path exists.
+ * @throws DavError 409 if it doesn't
+ */
 export async function checkParent(request: DavRequest, path: string): Promise<void> {
   const parent = path.slice(0, path.lastIndexOf('/')) || '/'
   if ((await statOf(request, parent))?.kind === 'directory') return
@@ -150,7 +169,11 @@ function locked(path: string): DavError {
   })
 }
 
-/** Checks the header `If`. @returns the tokens of locks in it. @throws DavError */
+/**
+ * Evaluates the request's `If` header.
+ * @returns the lock tokens that it contains
+ * @throws DavError if the header is malformed or not satisfied
+ */
 async function checkConditions(request: DavRequest): Promise<Set<string>> {
   const lists = parseIf(headerOf(request, 'if'))
   const tokens = lists.flatMap(({ conditions }) => conditions.flatMap(({ token = [] }) => token))
@@ -169,7 +192,7 @@ async function areMet(
   path: string,
   conditions: readonly Condition[],
 ): Promise<boolean> {
-  // The answer would tell something about files of others.
+  // Evaluating the condition would leak information about other users' files.
   if (!mayUse(request.call.principal, path)) return false
   const held = await request.locks.on(path, request.call.options)
   const etag = request.dialect.etagOf(await statOf(request, path))

@@ -1,4 +1,7 @@
-/** Who sends a request of WebDAV: a user with a password, or anybody with a token in place of it. */
+/**
+ * Authenticates WebDAV requests, either by a user's password or by a token sent in place of the
+ * password.
+ */
 
 import { createHmac, randomBytes } from 'node:crypto'
 import { LRUCache } from 'lru-cache'
@@ -13,9 +16,9 @@ import type { HttpCall } from '../http/http.js'
 import type { PeopleControl } from '../services.js'
 import { PREFIX } from './request.js'
 
-/** What `newToken` creates. Nobody can guess one. */
+/** Matches the tokens that `newToken` creates, which are too random to guess. */
 const TOKEN = /^dps_[a-z0-9]+_[\w-]{43}$/
-/** The number of logins that are remembered. */
+/** Maximum number of cached logins. */
 const LOGINS_MAX = 1024
 
 export interface BasicLoginsComponents {
@@ -35,12 +38,15 @@ interface Login {
   passwordIndex: number
 }
 
+/**
+ * Authenticates requests that use HTTP Basic authentication, and caches successful password checks.
+ */
 export class BasicLogins {
   readonly #components: BasicLoginsComponents
   readonly #key = randomBytes(32)
   /**
-   * The logins that succeeded or are being checked. Programs send the password with each request, and to check it takes
-   * 80 ms.
+   * Cache of the logins that have succeeded or are being checked. Clients send the password with
+   * every request, and verifying it takes 80 ms.
    */
   readonly #logins = new LRUCache<string, Promise<Login>>({ max: LOGINS_MAX })
 
@@ -48,7 +54,12 @@ export class BasicLogins {
     this.#components = components
   }
 
-  /** @throws UNAUTHENTICATED for a wrong password, PERMISSION_DENIED for a foreign host or origin */
+  /**
+   * Identifies the sender of a request. Without Basic credentials, it falls back on the API's
+   * normal authentication.
+   * @throws UNAUTHENTICATED if the password or token is wrong
+   * @throws PERMISSION_DENIED if the request's host or origin is not allowed
+   */
   async principalOf(http: HttpCall): Promise<Principal> {
     const { request, sender } = http
     const { access, principals, people } = this.#components
@@ -59,7 +70,8 @@ export class BasicLogins {
       /^([^:]*):(.*)$/s.exec(Buffer.from(basic, 'base64').toString()) ?? []
     const byToken = access.principalOfToken(password)
     if (isKnown(byToken)) return byToken
-    // Programs go on with a token that was removed. As failed logins, this would lock out people at the same address.
+    // Clients keep retrying with a revoked token. Counting that as failed logins would lock out
+    // other users at the same address.
     if (TOKEN.test(password)) throw wrong()
     const login = { user: user.trim().toLowerCase(), password }
     const hash = people.user(login.user)?.password
@@ -72,8 +84,9 @@ export class BasicLogins {
   }
 
   async #check(login: { user: string; password: string }, client: Client): Promise<Login> {
-    // HMAC-SHA-256 with a key of this run, so that the memory has no passwords.
-    // A new password, even an equal one, is checked again.
+    // The cache key is an HMAC-SHA-256 with a per-process key, so that no passwords are kept in
+    // memory. It includes `passwordIndex`, so a newly set password is verified again even if it is
+    // the same.
     const { passwordIndex } = this.#components.people.user(login.user) ?? {}
     const key = createHmac('sha256', this.#key)
       .update(JSON.stringify([login.user, login.password, passwordIndex]))

@@ -1,7 +1,8 @@
 /**
- * Finder writes a file `._name` beside each file, and `.DS_Store` into each folder. Everybody else would see them, and each
- * would take a change of the cluster. So they are kept in memory, where Finder finds them for a while. Other programs
- * can store files with such names.
+ * Keeps Finder's metadata files out of the drive. Finder writes a `._name` file next to each file,
+ * and a `.DS_Store` into each folder. If they were stored, all other users would see them, and each
+ * would cost a write to the cluster. They are therefore only kept in memory, where Finder can find
+ * them for a while. Other clients can still store files with such names.
  */
 import { LRUCache } from 'lru-cache'
 import { sendBytes } from '../http/http.js'
@@ -25,7 +26,10 @@ const FILE_BYTES_MAX = 1024 * 1024
 const BYTES_MAX = 32 * 1024 * 1024
 const FILES_MAX = 10_000
 const XML_TYPE = 'application/xml; charset=utf-8'
-/** Nobody else uses these files, so every request has the lock. */
+/**
+ * The fake lock returned for these files. No other client uses them, so every lock request
+ * succeeds.
+ */
 const LOCK = {
   id: '00000000-0000-0000-0000-000000000000',
   isExclusive: true,
@@ -34,15 +38,19 @@ const LOCK = {
   ttlMs: 600_000,
 }
 
+/** Serves Finder's `._name` and `.DS_Store` files from an in-memory LRU cache. */
 export class MacFiles {
-  /** By path. */
+  /** The file contents, keyed by path. */
   readonly #files = new LRUCache<string, Buffer>({
     max: FILES_MAX,
     maxSize: BYTES_MAX,
     sizeCalculation: (bytes) => Math.max(1, bytes.byteLength),
   })
 
-  /** Answers the request if it is about such a file. Returns whether it did. */
+  /**
+   * Handles the request if it comes from Finder and is for one of its metadata files. Returns
+   * whether it was handled.
+   */
   async answer(request: DavRequest): Promise<boolean> {
     const { path, http } = request
     if (!NAME.test(path) || !FINDER.test(headerOf(request, 'user-agent') ?? '')) return false

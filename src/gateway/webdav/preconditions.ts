@@ -1,4 +1,4 @@
-/** The preconditions of requests that change something (RFC 9110, 13.2). */
+/** Evaluates the preconditions of requests that modify a resource (RFC 9110, 13.2). */
 import type { DpsError } from '../../base/index.js'
 import { unmetCondition } from '../http/conditions.js'
 import type { PathInfo } from '../services.js'
@@ -8,16 +8,21 @@ import { type DavRequest, headerOf, mayOverwrite } from './request.js'
 
 const CONDITIONS = ['if-match', 'if-none-match', 'if-unmodified-since']
 
-/** `checkLocks` evaluates the entity tags in the header `If`. They too must still hold at the commit. */
+/**
+ * Checks whether the request has a precondition. This includes ETags in the `If` header, which
+ * `checkLocks` evaluates but which must also still hold at commit time.
+ */
 function isConditional(request: DavRequest): boolean {
   const hasEtag = headerOf(request, 'if')?.includes('[') ?? false
   return hasEtag || CONDITIONS.some((name) => headerOf(request, name) !== undefined)
 }
 
 /**
- * @param info what is at the path of the request
- * @returns the version that it must still have when it is changed; none without preconditions
- * @throws DavError with 412 if one is not met
+ * Evaluates the request's preconditions against the current entry.
+ * @param info the entry at the request's path, if there is one
+ * @returns the version that the entry must still have at commit time, or no version if the request
+ *   is unconditional
+ * @throws DavError 412 if a precondition doesn't hold
  */
 export function expectedVersion(
   request: DavRequest,
@@ -25,7 +30,7 @@ export function expectedVersion(
 ): { version?: number } {
   const headers = Object.fromEntries(CONDITIONS.map((name) => [name, headerOf(request, name)]))
   if (!isConditional(request)) return {}
-  // `If-Match` compares strongly.
+  // `If-Match` uses strong comparison, so weak ETags must never match.
   headers['if-match'] = headers['if-match']?.replaceAll('W/"', 'weak"')
   const isMet =
     info === undefined
@@ -38,7 +43,10 @@ export function expectedVersion(
   return { version: info?.version ?? 0 }
 }
 
-/** Whether a precondition was met when the request began, and no longer at its commit. */
+/**
+ * Checks whether an error means that a precondition held when the request started but no longer
+ * held at commit time.
+ */
 export function isOvertaken(request: DavRequest, error: DpsError): boolean {
   const isConflict = error.code === 'ABORTED' || error.code === 'ALREADY_EXISTS'
   return (

@@ -1,4 +1,7 @@
-/** The properties of files and folders: those of WebDAV, and those that programs have set. */
+/**
+ * The properties of files and folders: the live properties that WebDAV defines, and the dead
+ * properties that clients set.
+ */
 
 import type { PathLock } from '../../drive/index.js'
 import { storedType } from '../http/media-types.js'
@@ -7,7 +10,7 @@ import type { PathInfo } from '../services.js'
 import { addressOf, type Dialect } from './request.js'
 import { childOf, childrenOf, DAV, dav, type XmlName, type XmlNode, xmlOf } from './xml.js'
 
-/** The attribute of an entry that contains the properties that programs have set. */
+/** Name of the extended attribute that stores the properties set by clients. */
 export const ATTRIBUTE = 'user.webdav'
 export const TOKEN = 'urn:uuid:'
 
@@ -15,7 +18,7 @@ export interface Resource {
   dialect: Dialect
   info: PathInfo
   locks: readonly PathLock[]
-  /** Only of a folder, and only if it was asked for. */
+  /** Used and free space. It is only set for a folder, and only if the client asked for it. */
   space?: FolderSpace | undefined
 }
 
@@ -24,13 +27,16 @@ export interface FolderSpace {
   freeBytes: number
 }
 
-/** Which properties a program asks for. */
+/** The properties that a client has requested. */
 export type WantedProperties =
   | { kind: 'all'; also: readonly XmlName[] }
   | { kind: 'names' }
   | { kind: 'some'; names: readonly XmlName[] }
 
-/** XML by the name of the property. Undefined: the resource doesn't have it. */
+/**
+ * For each live property, a function that returns its value as XML, or undefined if the resource
+ * doesn't have it.
+ */
 const LIVE: Readonly<Record<string, (resource: Resource) => string | undefined>> = {
   resourcetype: ({ info }) => (info.kind === 'directory' ? dav('collection') : ''),
   displayname: ({ info }) => escapeXml(info.name),
@@ -40,13 +46,14 @@ const LIVE: Readonly<Record<string, (resource: Resource) => string | undefined>>
     const etag = dialect.etagOf(info)
     return etag && escapeXml(etag)
   },
-  // The root has no time before somebody sets one.
+  // The root has no modification time until one is set explicitly.
   getlastmodified: ({ info }) => (mtimeOf(info) === 0 ? undefined : dateOf(info)),
   supportedlock: () =>
     ['exclusive', 'shared']
       .map((scope) => dav('lockentry', scopeOf(scope) + dav('locktype', dav('write'))))
       .join(''),
-  // RFC 4331. They are not among all properties, because they take time.
+  // Quota properties (RFC 4331). They are left out of `allprop` responses because they are slow to
+  // compute.
   'quota-available-bytes': ({ space }) => space && `${space.freeBytes}`,
   'quota-used-bytes': ({ space }) => space && `${space.usedBytes}`,
   lockdiscovery: ({ locks, dialect }) => locks.map((lock) => activeLock(lock, dialect)).join(''),
@@ -58,15 +65,21 @@ export const LIVE_PROPERTIES: readonly XmlName[] = Object.keys(LIVE).map((name) 
   name,
 }))
 
+/**
+ * Checks whether a property is live, meaning that it is controlled by the node rather than stored
+ * for clients.
+ */
 export function isLive(property: XmlName, { properties }: Dialect): boolean {
   if (property.namespace === DAV) return Object.hasOwn(LIVE, property.name)
   return properties?.has(property) ?? false
 }
 
+/** Returns the modification time of an entry in milliseconds since the epoch. */
 export function mtimeOf({ attributes }: Pick<PathInfo, 'attributes'>): number {
   return Number(attributes.mtimeNs / 1_000_000n)
 }
 
+/** Returns the modification time of an entry as an HTTP date. */
 export function dateOf(info: PathInfo): string {
   return new Date(mtimeOf(info)).toUTCString()
 }
@@ -75,6 +88,7 @@ function scopeOf(scope: string): string {
   return dav('lockscope', dav(scope))
 }
 
+/** Renders the `lockdiscovery` element for a list of locks. */
 export function lockDiscovery(locks: readonly PathLock[], dialect: Dialect): string {
   return dav('lockdiscovery', locks.map((lock) => activeLock(lock, dialect)).join(''))
 }
@@ -89,14 +103,14 @@ function activeLock(
       scopeOf(isExclusive ? 'exclusive' : 'shared') +
       dav('depth', isDeep ? 'infinity' : '0') +
       (note === '' ? '' : dav('owner', note)) +
-      // Another node keeps the lock, and doesn't say for how long.
+      // A TTL of 0 means that another node holds the lock and doesn't report when it expires.
       dav('timeout', ttlMs === 0 ? 'Infinite' : `Second-${Math.ceil(ttlMs / 1000)}`) +
       dav('locktoken', dav('href', TOKEN + id)) +
       dav('lockroot', dav('href', escapeXml(addressOf({ path, kind: 'file' }, prefix)))),
   )
 }
 
-/** The properties that programs have set: their XML, by namespace and name. */
+/** Returns the properties that clients have set on an entry, as XML keyed by namespace and name. */
 export function storedIn({ attributes }: PathInfo): Map<string, string> {
   const bytes = attributes.user?.get(ATTRIBUTE)
   if (bytes === undefined) return new Map()
@@ -104,16 +118,17 @@ export function storedIn({ attributes }: PathInfo): Map<string, string> {
     const pairs: unknown[][] = JSON.parse(Buffer.from(bytes).toString())
     const areTexts = (pair: unknown[]): pair is [string, string] =>
       pair.length === 2 && pair.every((each) => typeof each === 'string')
-    // Earlier versions of the node wrote the prefix of WebDAV in upper case.
+    // Earlier versions of the node stored the WebDAV prefix in upper case.
     return new Map(
       pairs.filter(areTexts).map(([key, xml]) => [key, xml.replace(/(?<=<\/?)D:/g, 'd:')]),
     )
   } catch {
-    // A program has written something else by the mounted folder.
+    // A program has overwritten the attribute with something else through a mounted folder.
     return new Map()
   }
 }
 
+/** Returns the map key for a property: its namespace and name, separated by a space. */
 export function keyOf({ namespace, name }: XmlName): string {
   return `${namespace} ${name}`
 }
@@ -123,7 +138,10 @@ function nameOf(key: string): XmlName {
   return { namespace: key.slice(0, at), name: key.slice(at + 1) }
 }
 
-/** Reads the body of a PROPFIND. Without a body, all properties are wanted. */
+/**
+ * Returns the properties requested in the body of a PROPFIND. An empty body requests all
+ * properties.
+ */
 export function wantedIn(document: XmlNode | undefined): WantedProperties {
   if (childOf(document, 'propname') !== undefined) return { kind: 'names' }
   const prop = childOf(document, 'prop')
@@ -131,16 +149,18 @@ export function wantedIn(document: XmlNode | undefined): WantedProperties {
   return { kind: 'all', also: childrenOf(childOf(document, 'include')) }
 }
 
+/** Checks whether the requested properties include `lockdiscovery`. */
 export function wantsLocks(wanted: WantedProperties): boolean {
   if (wanted.kind !== 'some') return wanted.kind === 'all'
   return wanted.names.some(({ namespace, name }) => namespace === DAV && name === 'lockdiscovery')
 }
 
-/** The properties that the request has named. */
+/** Returns the properties that the request lists explicitly by name. */
 export function namedIn(wanted: WantedProperties): readonly XmlName[] {
   return wanted.kind === 'some' ? wanted.names : wanted.kind === 'all' ? wanted.also : []
 }
 
+/** Checks whether the requested properties include used or free space. */
 export function wantsSpace(wanted: WantedProperties, { isGenerous }: Dialect): boolean {
   if (wanted.kind === 'all' && isGenerous) return true
   return namedIn(wanted).some(
@@ -148,7 +168,7 @@ export function wantsSpace(wanted: WantedProperties, { isGenerous }: Dialect): b
   )
 }
 
-/** The element of an answer that describes one file or folder. */
+/** Renders the `response` element with the requested properties of one file or folder. */
 export function responseOf(resource: Resource, wanted: WantedProperties): string {
   const { info, dialect } = resource
   const stored = storedIn(info)
@@ -176,7 +196,10 @@ export function responseOf(resource: Resource, wanted: WantedProperties): string
   ])
 }
 
-/** @param groups XML of properties that have the same status */
+/**
+ * Renders a `response` element for a URL, with one `propstat` per group.
+ * @param groups the XML of the properties, grouped by status
+ */
 export function describedAs(
   address: string,
   groups: readonly { status: string; properties: readonly string[] }[],

@@ -1,4 +1,4 @@
-/** PROPFIND and PROPPATCH. */
+/** The WebDAV methods PROPFIND and PROPPATCH. */
 
 import { DpsError, SerialQueue, toDpsError } from '../../base/index.js'
 import { mayUse } from '../access/principal.js'
@@ -44,13 +44,22 @@ import {
 } from './xml.js'
 
 const XML_TYPE = 'application/xml; charset=utf-8'
-/** One entry can have many properties, so a page of entries is not kept as a whole. */
+/**
+ * Number of buffered characters at which the response is flushed. An entry can have many
+ * properties, so even a single page is not buffered as a whole.
+ */
 const WRITTEN_CHARACTERS = 64 * 1024
 
-/** Throws if an entry must not be sent as it is. That ends the answer. */
+/**
+ * A check that throws if an entry must not be sent in its current state, which aborts the response.
+ */
 export type EntryCheck = (info: PathInfo) => void
 
-/** @param prepare called before the entry is read */
+/**
+ * Handles PROPFIND by streaming the properties of an entry and, depending on `Depth`, of the
+ * entries under it.
+ * @param prepare called before the entry is read. It may return a check to run on each listed entry
+ */
 export async function propfind(
   request: DavRequest,
   prepare?: (
@@ -83,7 +92,10 @@ async function* checked(pages: AsyncIterable<PathInfo[]>, check: EntryCheck) {
   }
 }
 
-/** The depth of a PROPFIND. @throws DavError */
+/**
+ * Returns the depth of a PROPFIND as a number of levels, which may be infinite.
+ * @throws DavError if the `Depth` header is invalid
+ */
 function levelsOf(request: DavRequest): number {
   const { isGenerous } = request.dialect
   const header = headerOf(request, 'depth') ?? '1'
@@ -92,9 +104,11 @@ function levelsOf(request: DavRequest): number {
 }
 
 /**
- * An entry and so many levels below it. One page after the other, so that large folders need no memory.
+ * Yields an entry and its descendants down to `depth` levels. Entries are yielded page by page, so
+ * large folders are never held in memory.
  *
- * @throws UNAVAILABLE if a folder below it goes away meanwhile. With 404, a client would take the entry itself for deleted
+ * @throws UNAVAILABLE if a subfolder disappears during the listing. A 404 would make the client
+ *   think that the entry itself was deleted
  */
 export async function* treeOf(
   { namespace, call }: DavRequest,
@@ -120,7 +134,10 @@ export async function* treeOf(
   }
 }
 
-/** Answers with the properties of entries. An error before their first page still gets its own status. */
+/**
+ * Streams a multistatus response with the properties of the given entries. An error that occurs
+ * before the first page is still sent with its own status.
+ */
 export async function sendProperties(
   request: DavRequest,
   wanted: WantedProperties,
@@ -130,7 +147,8 @@ export async function sendProperties(
   const spaceOf = spaceReader(request)
   const [hasLocks, hasSpace] = [wantsLocks(wanted), wantsSpace(wanted, dialect)]
   const describe = async (info: PathInfo) => {
-    // The locks of the folders that lead to those of the caller name other people.
+    // Omit the locks of folders that merely lead to the caller's folders, because they identify
+    // other users.
     const found =
       hasLocks && mayUse(call.principal, info.path)
         ? await locks.on(info.path, { ...call.options, stale: true })
@@ -158,6 +176,7 @@ export async function sendProperties(
   http.response.end()
 }
 
+/** Sets the status and headers of a 207 Multi-Status response. */
 export function beginMultistatus({ http }: DavRequest): void {
   http.response.statusCode = 207
   http.response.setHeader('content-type', XML_TYPE)
@@ -169,9 +188,16 @@ interface Change {
   isRemoval: boolean
 }
 
-/** All properties of a resource are one attribute, so two changes at once would lose one. */
+/**
+ * Serialises property updates. All properties of a resource share one attribute, so concurrent
+ * updates would overwrite each other.
+ */
 const changing = new SerialQueue()
 
+/**
+ * Handles PROPPATCH by setting and removing properties. If any of them is read-only, nothing is
+ * changed.
+ */
 export async function proppatch(request: DavRequest): Promise<void> {
   const document = await readDocument(request, 'propertyupdate')
   const changes = childrenOf(document).flatMap((step): Change[] => {
@@ -239,7 +265,10 @@ async function store(request: DavRequest, changes: readonly Change[]): Promise<v
   if (mtimeNs !== undefined) await namespace.setAttributes(path, { mtimeNs }, call.options)
 }
 
-/** Explorer and rclone set the time of a file by properties of their own. */
+/**
+ * Returns the modification time, in nanoseconds, that a property sets, if any. Windows Explorer and
+ * rclone each use their own property for this.
+ */
 function mtimeIn(property: XmlNode): bigint | undefined {
   const text = contentOf(property).trim()
   const isSeconds = property.namespace === DAV && property.name === 'lastmodified'

@@ -1,4 +1,6 @@
-/** One request of WebDAV: its paths, body and answers. */
+/**
+ * The representation of a WebDAV request, with helpers for its paths, its body and its response.
+ */
 import { type DpsError, toDpsError } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
 import type { PathLocks } from '../../drive/index.js'
@@ -17,7 +19,7 @@ import { DavError } from './errors.js'
 import { parseDocument, type XmlName, type XmlNode } from './xml.js'
 
 export const PREFIX = '/dav'
-/** Enough for the names of a thousand properties. */
+/** Maximum size of an XML request body, which is enough for a thousand property names. */
 export const XML_BYTES_MAX = 256 * 1024
 
 export interface DavComponents {
@@ -31,35 +33,56 @@ export interface DavComponents {
 
 /** The differences between plain WebDAV and a protocol that builds on it. */
 export interface Dialect {
-  /** True if MOVE and COPY replace only a file by a file. A sync client may not have seen a folder that is in its way. */
+  /**
+   * True if MOVE and COPY may only replace a file with another file. A sync client may be unaware
+   * of a folder at the destination.
+   */
   replacesOnlyFiles?: boolean
-  /** The path of the root folder in addresses, without a slash at the end. */
+  /** The URL path of the root folder, without a trailing slash. */
   prefix: string
-  /** The path in the namespace of a path in an address. Undefined if it is outside of this protocol. @throws DpsError */
+  /**
+   * Converts a URL path to a namespace path. Returns undefined if the URL doesn't belong to this
+   * protocol.
+   * @throws DpsError if the path is invalid
+   */
   pathIn(address: string): string | undefined
   etagOf(info: PathInfo | undefined): string | undefined
-  /** True if PROPFIND takes any depth, 1 by default, and all properties include the space of folders. */
+  /**
+   * True if PROPFIND accepts any depth and defaults to 1, and `allprop` includes the quota
+   * properties of folders.
+   */
   isGenerous?: boolean
-  /** True if an uploaded file keeps its SHA-1. */
+  /** True if the SHA-1 of an uploaded file is computed and stored with it. */
   keepsSha1?: boolean
   properties?: {
-    /** Whether the property is a further live one. Clients can't store it. */
+    /**
+     * Checks whether the property is one of the dialect's additional live properties, which clients
+     * can't store.
+     */
     has(property: XmlName): boolean
-    /** XML, also to replace a property of WebDAV. Undefined if the dialect has no value. */
+    /**
+     * Returns the value of a property as XML, or undefined if the dialect has no value for it. It
+     * can also override a standard WebDAV property.
+     */
     contentOf(property: XmlName, info: PathInfo): string | undefined
-    /** Call it before `contentOf`. Adds the facts that take time to read. */
+    /**
+     * Adds the information that is slow to read to an entry. It must be called before `contentOf`.
+     */
     complete(info: PathInfo, wanted: readonly XmlName[]): Promise<PathInfo>
-    /** Undefined unless clients can set this live property. A removed one gets an empty text. */
+    /**
+     * Returns the setter of a live property, or undefined if clients can't set it. Removing the
+     * property passes an empty string.
+     */
     setterOf(property: XmlName): ((path: string, text: string) => Promise<void>) | undefined
   }
-  /** Further headers for an answer about an entry that was read or written. */
+  /** Returns additional response headers for an entry that was read or written. */
   headersOf?(info: PathInfo, etag: string | undefined): Record<string, string>
 }
 
 export const PLAIN: Dialect = {
   prefix: PREFIX,
   pathIn: (address) => (`${address}/`.startsWith(`${PREFIX}/`) ? pathIn(address) : undefined),
-  // A folder has none, because it changes with each entry.
+  // Folders have no ETag, because it would change with every entry.
   etagOf: (info) => info?.cid && `"${formatCid(info.cid)}"`,
 }
 
@@ -67,18 +90,22 @@ export interface DavRequest extends DavComponents {
   dialect: Dialect
   http: HttpCall
   call: ApiCall
-  /** In the namespace, without a slash at the end. */
+  /** The namespace path of the request, without a trailing slash. */
   path: string
 }
 
-/** The path in the namespace of a path in an address. @throws INVALID_ARGUMENT */
+/**
+ * Converts a URL path under `prefix` to a namespace path.
+ * @throws INVALID_ARGUMENT if it contains a fragment or an invalid segment
+ */
 export function pathIn(path: string, prefix = PREFIX): string {
-  // Some programs send a fragment by mistake, and mean another file.
+  // Some clients send a fragment by mistake, and ignoring it would address a different file.
   if (path.includes('#')) throw new DavError(400, `${path.slice(0, 200)} has a fragment`)
   if (path === prefix || path === `${prefix}/`) return '/'
   return `/${segments(path, prefix).join('/')}`
 }
 
+/** Returns the percent-encoded URL path of an entry. For a folder, it ends with a slash. */
 export function addressOf(
   { path, kind }: Pick<PathInfo, 'path' | 'kind'>,
   prefix = PREFIX,
@@ -88,10 +115,13 @@ export function addressOf(
   return [prefix, ...names.map(encodeURIComponent)].join('/') + end
 }
 
-/** The path that a `Destination` or a link in `If` means. @throws DavError if it is on another server */
+/**
+ * Converts a URL from a `Destination` or `If` header to a namespace path.
+ * @throws DavError if the URL points to another server or outside the dialect's root
+ */
 export function pathOfLink({ request }: HttpCall, link: string, dialect = PLAIN): string {
   const host = hostOf(request)
-  // Proxies change the scheme, so only the name counts.
+  // Proxies may change the scheme, so only the host is compared.
   const url = URL.parse(link, `http://${host}`)
   const isHere = url !== null && url.host === URL.parse(`${url.protocol}//${host}`)?.host
   const path = isHere ? dialect.pathIn(url.pathname) : undefined
@@ -99,28 +129,42 @@ export function pathOfLink({ request }: HttpCall, link: string, dialect = PLAIN)
   throw new DavError(502, `${link.slice(0, 200)} is not below ${dialect.prefix}/ on this node`)
 }
 
-/** The path in the header `Destination`. @throws DavError */
+/**
+ * Returns the namespace path in the request's `Destination` header.
+ * @throws DavError if the destination is not on this server
+ */
 export function destinationOf(request: Pick<DavRequest, 'http' | 'dialect'>): string {
   return pathOfLink(request.http, headerOf(request, 'destination') ?? '', request.dialect)
 }
 
+/**
+ * Checks whether a COPY or MOVE may replace its destination, which is the case unless it has
+ * `Overwrite: F`.
+ */
 export function mayOverwrite(request: DavRequest): boolean {
   return headerOf(request, 'overwrite')?.toUpperCase() !== 'F'
 }
 
+/** Returns the first value of a request header. */
 export function headerOf({ http }: Pick<DavRequest, 'http'>, name: string): string | undefined {
   const value = http.request.headers[name]
   return Array.isArray(value) ? value[0] : value
 }
 
-/** @throws DavError */
+/**
+ * Returns the request's `Depth` header in lower case, or `otherwise` if it is missing.
+ * @throws DavError unless the depth is `0`, `1` or `infinity`
+ */
 export function depthOf(request: DavRequest, otherwise: string): string {
   const depth = headerOf(request, 'depth')?.toLowerCase() ?? otherwise
   if (['0', '1', 'infinity'].includes(depth)) return depth
   throw new DavError(400, `the header Depth can't be ${depth.slice(0, 20)}`)
 }
 
-/** @throws DavError if the body is longer */
+/**
+ * Reads the whole request body into a buffer.
+ * @throws DavError if it is larger than `bytesMax`
+ */
 export async function readBytes({ http, transfer }: DavRequest, bytesMax: number): Promise<Buffer> {
   return transfer.withBody(http, async (source) => {
     const pieces: Uint8Array[] = []
@@ -134,7 +178,10 @@ export async function readBytes({ http, transfer }: DavRequest, bytesMax: number
   })
 }
 
-/** Reads the XML in the body. Undefined if there is none. @throws DavError */
+/**
+ * Reads and parses an XML request body. Returns undefined if the body is empty.
+ * @throws DavError if it is too large, is malformed or has a different root element
+ */
 export async function readDocument(
   request: DavRequest,
   root: string,
@@ -144,7 +191,10 @@ export async function readDocument(
   return bytes.byteLength === 0 ? undefined : parseDocument(bytes.toString(), root, namespace)
 }
 
-/** Undefined if there is nothing at the path. Links can't be shown, so nothing is there either. */
+/**
+ * Returns the entry at a path, or undefined if there is none. Symlinks are treated as missing,
+ * because WebDAV can't represent them.
+ */
 export async function statOf(
   { namespace, call }: Pick<DavRequest, 'namespace' | 'call'>,
   path: string,
@@ -153,16 +203,18 @@ export async function statOf(
     const info = await namespace.stat(path, { ...call.options, scope: call.scope })
     return info.kind === 'symlink' ? undefined : info
   } catch (error) {
-    // Below a file there is nothing.
+    // A path under a file doesn't exist either.
     if (['NOT_FOUND', 'FAILED_PRECONDITION'].includes(toDpsError(error).code)) return undefined
     throw error
   }
 }
 
+/** Creates the 404 error for a path. */
 export function notFound(path: string): DpsError {
   return new DavError(404, `${path} does not exist`)
 }
 
+/** Sets the dialect's additional response headers for an entry. */
 export function describeEntry(
   { http, dialect }: DavRequest,
   info: PathInfo,
@@ -172,19 +224,21 @@ export function describeEntry(
     http.response.setHeader(...header)
 }
 
-/** Answers a request that has created or replaced the entry at a path. */
+/** Sends the response to a request that has created or replaced the entry at a path. */
 export async function sendWritten(
   request: DavRequest,
   path: string,
   status: number,
 ): Promise<void> {
   const info = request.dialect.headersOf && (await statOf(request, path))
-  // The entry may have been replaced since. A client must not take that tag for the one of its own bytes.
+  // Use the ETag of this write, because the entry may have been replaced since. A client must not
+  // mistake the newer ETag for that of its own upload.
   const etag = request.http.response.getHeader('etag')?.toString()
   if (info !== undefined) describeEntry(request, info, etag)
   sendStatus(request, status)
 }
 
+/** Sends a response without a body. */
 export function sendStatus({ http }: DavRequest, status: number): void {
   http.response.statusCode = status
   if (status !== 204) http.response.setHeader('content-length', 0)

@@ -1,6 +1,6 @@
 /**
- * WebDAV (RFC 4918, classes 1, 2 and 3) below `/dav/`: programs use the files of the namespace as a network drive. Buckets
- * of S3 with keys of their own are not shown.
+ * WebDAV (RFC 4918, classes 1, 2 and 3) under `/dav/`, which lets clients use the namespace as a
+ * network drive. S3 buckets that have their own key space are not shown.
  */
 
 import { type DpsError, toDpsError } from '../../base/index.js'
@@ -42,6 +42,7 @@ const OPERATIONS: readonly [method: string, verb: Verb, run: DavOperation][] = [
   ['UNLOCK', 'write', unlock],
 ]
 
+/** Returns the routes for all WebDAV methods under `/dav`. */
 export function davRoutes(components: DavComponents & { logins: BasicLogins }): Route[] {
   const { logins, ...rest } = components
   const macFiles = new MacFiles()
@@ -60,7 +61,8 @@ export function davRoutes(components: DavComponents & { logins: BasicLogins }): 
     verb,
     audit: auditOf(method),
     authenticate: (http: HttpCall) => logins.principalOf(http),
-    // The handler checks all paths. An upload is also checked first, so that a refused one isn't sent.
+    // The handler authorises all paths. An upload is also authorised up front, so that the client
+    // doesn't send a body that will be rejected.
     paths: (http: HttpCall) => (method === 'PUT' ? [pathIn(http.path)] : []),
   }))
   return [...operations, OPTIONS].flatMap((route) => [
@@ -69,7 +71,10 @@ export function davRoutes(components: DavComponents & { logins: BasicLogins }): 
   ])
 }
 
-/** The part of a route that runs an operation, within its memory, and sends its errors. */
+/**
+ * Returns the route fields that all WebDAV operations share: the handler, the memory reservation
+ * and the error format.
+ */
 export function davRoute(
   method: string,
   requestOf: (http: HttpCall, call: ApiCall) => DavRequest | Promise<DavRequest>,
@@ -91,16 +96,18 @@ export function davRoute(
 }
 
 /**
- * Checks the caller's rights for the paths of a request. @throws like {@link ApiCall.usePaths}
+ * Checks the caller's permissions for the paths of a request.
  *
- * @param isScoped whether the method may also show the folders that lead to those of the caller
+ * @param isScoped whether the method may also show the ancestors of the caller's folders
+ * @throws the same errors as {@link ApiCall.usePaths}
  */
 export function authoriseMethod(call: ApiCall, { method, path, destination, isScoped }: DavTarget) {
   if (destination === undefined) {
     call.usePaths([path], { isScoped, isRecursive: method === 'DELETE' })
     return
   }
-  // These remove the destination first, so they must not be refused afterwards.
+  // COPY and MOVE may remove the destination first, so they must be fully authorised before they
+  // start.
   const isRecursive = true
   if (method === 'COPY') call.usePaths([destination], { sources: [path], isRecursive })
   else call.usePaths([path, destination], { isRecursive })
@@ -109,7 +116,7 @@ export function authoriseMethod(call: ApiCall, { method, path, destination, isSc
 interface DavTarget {
   method: string
   path: string
-  /** Of a COPY or MOVE. */
+  /** The destination path of a COPY or MOVE. */
   destination: string | undefined
   isScoped: boolean
 }
@@ -119,7 +126,11 @@ function destinationIn(http: HttpCall): string | undefined {
   return destination === undefined ? undefined : pathOfLink(http, `${destination}`)
 }
 
-/** The disks are full, or an entry has too many properties. Other limits end a request before it gets here. */
+/**
+ * Translates errors to WebDAV statuses: a lost race on a precondition becomes 412, and
+ * RESOURCE_EXHAUSTED becomes 507. The latter means that the disks are full or an entry has too many
+ * properties, because other limits reject a request before it gets here.
+ */
 function explained(request: DavRequest, error: DpsError): DpsError {
   if (isOvertaken(request, error)) return new DavError(412, error.message, { cause: error })
   if (error.code !== 'RESOURCE_EXHAUSTED') return error
@@ -129,7 +140,7 @@ function explained(request: DavRequest, error: DpsError): DpsError {
 const OPTIONS: Omit<Route, 'path'> = {
   method: 'OPTIONS',
   name: 'WebDav/options',
-  // Explorer asks before it sends a password.
+  // Windows Explorer sends OPTIONS before it sends a password.
   verb: 'probe',
   paths: () => [],
   handler: async (http) =>
@@ -139,7 +150,10 @@ const OPTIONS: Omit<Route, 'path'> = {
     ),
 }
 
-/** Answers OPTIONS. @param features further words for the header `DAV` */
+/**
+ * Sends the response to an OPTIONS request.
+ * @param features additional values for the `DAV` header
+ */
 export function sendOptions(
   { response }: HttpCall,
   methods: string[],
@@ -152,7 +166,10 @@ export function sendOptions(
   response.end()
 }
 
-/** Folders are copied and moved entry by entry. */
+/**
+ * Returns how a method is recorded in the audit log. COPY and MOVE are `stepwise`, because they
+ * process a folder entry by entry.
+ */
 export function auditOf(method: string): AuditKind | undefined {
   return method === 'COPY' || method === 'MOVE' ? 'stepwise' : undefined
 }

@@ -1,4 +1,7 @@
-/** The used and free space of folders, which programs show as the size of the drive (RFC 4331). */
+/**
+ * Computes the used and free space of folders, which clients display as the size of the drive (RFC
+ * 4331).
+ */
 import { shownFreeBytes, writablePaths } from '../../base/index.js'
 import { mayUse } from '../access/principal.js'
 import { roughly } from '../api/durability-service.js'
@@ -6,7 +9,10 @@ import type { PathInfo } from '../services.js'
 import type { FolderSpace } from './properties.js'
 import type { DavRequest } from './request.js'
 
-/** Returns a function for the folders of one request. */
+/**
+ * Returns a function that computes the used and free space of a folder. It caches policy lookups,
+ * so it should only be used for one request.
+ */
 export function spaceReader({
   namespace,
   quotas,
@@ -18,7 +24,8 @@ export function spaceReader({
   const usable = new Map<string, { usableBytes: number; overflows: boolean }>()
   const { principal, scope } = call
   return async ({ path: given, id: givenId }) => {
-    // A folder that only leads to those of the caller stands for the first of these, preferably a writable one.
+    // For a folder that merely leads to the caller's folders, report the first of those instead,
+    // preferring a writable one.
     const [path] = mayUse(principal, given) ? [given] : [...writablePaths(principal), ...scope!]
     if (path === undefined) return { usedBytes: 0, freeBytes: 0 }
     const options = { ...call.options, stale: true }

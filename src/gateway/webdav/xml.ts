@@ -1,4 +1,4 @@
-/** Reads and writes the XML of WebDAV, in which names have namespaces. */
+/** Parses and generates the namespace-aware XML that WebDAV uses. */
 import { parseXmlTree, type XmlTag } from '../../parsing/index.js'
 import { escapeXml, XML_HEAD } from '../http/xml.js'
 import { DavError } from './errors.js'
@@ -8,7 +8,10 @@ export const OC = 'http://owncloud.org/ns'
 export const NC = 'http://nextcloud.org/ns'
 export const SABRE = 'http://sabredav.org/ns'
 
-/** The prefixes of Nextcloud's answers. Some of its clients compare them, and not the namespaces. */
+/**
+ * The namespace prefixes that Nextcloud uses in its responses. Some of its clients match on the
+ * prefix instead of the namespace.
+ */
 const KNOWN_PREFIXES = new Map([
   [DAV, 'd'],
   [SABRE, 's'],
@@ -20,7 +23,7 @@ const DECLARATIONS = [...KNOWN_PREFIXES]
   .join('')
 
 export interface XmlName {
-  /** Empty if the name has none. */
+  /** The namespace URI, or an empty string if the name has no namespace. */
   readonly namespace: string
   readonly name: string
 }
@@ -31,14 +34,23 @@ export interface XmlNode extends XmlName {
 
 type Prefixes = ReadonlyMap<string, string>
 
-/** Enough for a thousand properties. Each element has one or two of these. */
+/**
+ * Maximum number of `<` characters in a document. Each element has one or two, so this is enough
+ * for a thousand properties.
+ */
 const BRACKETS_MAX = 10_000
-/** Answers repeat the namespace of each property, so a long one would make them huge. */
+/**
+ * Maximum length of a namespace URI. Responses repeat it for each property, so a long one would
+ * make them huge.
+ */
 const NAMESPACE_CHARACTERS_MAX = 256
 const PREFIXES_MAX = 64
 const XML_NAMESPACE = 'http://www.w3.org/XML/1998/namespace'
 
-/** Returns the root element. @throws DavError unless the text is a document with this root */
+/**
+ * Parses an XML document and returns its root element.
+ * @throws DavError if the document is malformed or too large, or has a different root element
+ */
 export async function parseDocument(text: string, root: string, namespace = DAV): Promise<XmlNode> {
   const invalid = (cause?: unknown) => new DavError(400, `the XML is not a ${root}`, { cause })
   if (text.split('<').length > BRACKETS_MAX)
@@ -81,24 +93,27 @@ function withDeclared(outer: Prefixes, attributes: XmlTag['attributes']): Prefix
   return prefixes
 }
 
-/** The elements directly below this one. */
+/** Returns the child elements of a node, without its text. */
 export function childrenOf(node: XmlNode | undefined): XmlNode[] {
   return (node?.children ?? []).filter((child) => typeof child !== 'string')
 }
 
-/** The first element with a name of WebDAV. */
+/** Returns the first child element with the given name in the `DAV:` namespace. */
 export function childOf(node: XmlNode | undefined, name: string): XmlNode | undefined {
   return childrenOf(node).find((child) => child.namespace === DAV && child.name === name)
 }
 
-/** The content of an element as XML that means the same in each of our documents. */
+/**
+ * Serialises the contents of an element as XML that can be embedded in any of our documents without
+ * changing its meaning.
+ */
 export function contentOf({ children }: XmlNode): string {
   return children
     .map((child) => (typeof child === 'string' ? escapeXml(child) : xmlOf(child, contentOf(child))))
     .join('')
 }
 
-/** The text directly in an element, without white space around it. */
+/** Returns the text directly inside an element, with surrounding whitespace removed. */
 export function textIn(node: XmlNode | undefined): string {
   return (node?.children ?? [])
     .filter((child) => typeof child === 'string')
@@ -106,7 +121,10 @@ export function textIn(node: XmlNode | undefined): string {
     .trim()
 }
 
-/** @param content XML */
+/**
+ * Renders an element, declaring its namespace if it has no well-known prefix.
+ * @param content the element's contents, as XML
+ */
 export function xmlOf({ namespace, name }: XmlName, content = ''): string {
   const prefix = KNOWN_PREFIXES.get(namespace)
   const [open, close] =
@@ -118,12 +136,15 @@ export function xmlOf({ namespace, name }: XmlName, content = ''): string {
   return content === '' ? `<${open}/>` : `<${open}>${content}</${close}>`
 }
 
-/** An element of WebDAV. @param content XML */
+/**
+ * Renders an element in the `DAV:` namespace.
+ * @param content the element's contents, as XML
+ */
 export function dav(name: string, content = ''): string {
   return xmlOf({ namespace: DAV, name }, content)
 }
 
-/** The beginning and the end of a document with this root. */
+/** Returns the opening and closing text of a document with the given root element. */
 export function documentOf(root: string): [start: string, end: string] {
   return [`${XML_HEAD}<d:${root}${DECLARATIONS}>`, `</d:${root}>`]
 }

@@ -17,7 +17,7 @@ export const RANGES_MAX = 64
 export const READ_BACK_MAX = 256
 const DRIVES_MAX = 256
 
-/** The outcome of a check. */
+/** Result of checking one node's copies, as numbers of chunks. */
 export interface CheckCounts {
   checked: number
   missing: number
@@ -35,21 +35,24 @@ export interface Challenge {
   ranges: readonly ChunkRange[]
 }
 
-/** A member's answer to `read-back`. */
+/** A member's response to a `read-back` request. */
 export interface ReadBackReport {
-  /** One for each requested content. */
+  /** Whether each requested object was read back intact, in request order. */
   areIntact: boolean[]
   location: DriveLocation
 }
 
+/** Encodes the result of a node's check as a `CheckReply` message. */
 export function encodeCounts(counts: CheckCounts): Uint8Array {
   return CheckReply.encode(counts)
 }
 
+/** Decodes a `CheckReply` message received from another node. */
 export function decodeCounts(bytes: Uint8Array): CheckCounts {
   return decodeMessage('check', () => CheckReply.decode(bytes))
 }
 
+/** Encodes a proof-of-storage challenge as a `ProveRequest` message. */
 export function encodeChallenge({ nonce, ranges }: Challenge): Uint8Array {
   return ProveRequest.encode({
     nonce: wireBytes(nonce),
@@ -57,6 +60,11 @@ export function encodeChallenge({ nonce, ranges }: Challenge): Uint8Array {
   })
 }
 
+/**
+ * Decodes and validates a proof-of-storage challenge.
+ * @throws INVALID_ARGUMENT if the nonce or a digest has the wrong length, or a range extends beyond
+ *   the maximum chunk size
+ */
 export function decodeChallenge(bytes: Uint8Array): Challenge {
   const limits = { ranges: RANGES_MAX }
   const { nonce, ranges } = decodeMessage('check', () => ProveRequest.decode(bytes, { limits }))
@@ -68,10 +76,15 @@ export function decodeChallenge(bytes: Uint8Array): Challenge {
   return { nonce, ranges }
 }
 
+/** Encodes the proofs for a challenge, one per range, as a `ProveReply` message. */
 export function encodeProofs(proofs: readonly Uint8Array[]): Uint8Array {
   return ProveReply.encode({ proofs: proofs.map(wireBytes) })
 }
 
+/**
+ * Decodes the proofs that a node returned for a challenge.
+ * @throws INVALID_ARGUMENT unless there are exactly `count` proofs
+ */
 export function decodeProofs(bytes: Uint8Array, count: number): Uint8Array[] {
   const limits = { proofs: RANGES_MAX }
   const { proofs } = decodeMessage('check', () => ProveReply.decode(bytes, { limits }))
@@ -79,10 +92,14 @@ export function decodeProofs(bytes: Uint8Array, count: number): Uint8Array[] {
   return proofs
 }
 
+/** Encodes a request that asks a member to read back and verify the given objects. */
 export function encodeReadBack(cids: readonly CID[]): Uint8Array {
   return ReadBackRequest.encode({ cids: cids.map(({ bytes }) => wireBytes(bytes)) })
 }
 
+/**
+ * Decodes the CIDs of a read-back request, which may list at most {@link READ_BACK_MAX} of them.
+ */
 export function decodeReadBack(bytes: Uint8Array): CID[] {
   const limits = { cids: READ_BACK_MAX }
   return decodeMessage('check', () =>
@@ -90,10 +107,15 @@ export function decodeReadBack(bytes: Uint8Array): CID[] {
   )
 }
 
+/** Encodes the results of a read-back request, along with the member's physical drives. */
 export function encodeReadBackReport({ areIntact, location }: ReadBackReport): Uint8Array {
   return ReadBackReply.encode({ areIntact, ...location })
 }
 
+/**
+ * Decodes a member's response to a read-back request.
+ * @throws INVALID_ARGUMENT unless there are exactly `count` results
+ */
 export function decodeReadBackReport(bytes: Uint8Array, count: number): ReadBackReport {
   const limits = { areIntact: READ_BACK_MAX, drives: DRIVES_MAX }
   const { areIntact, ...location } = decodeMessage('check', () =>

@@ -1,10 +1,11 @@
 /**
- * Checks in seconds that all copies exist, without reading them.
+ * Checks that all copies exist without reading them in full, which takes only seconds.
  *
- * Each node compares its disk with what the cluster has placed there, and fetches what is missing. In addition, nodes
- * with the same files ask each other to prove that random parts of them can be read. A copy that fails counts as
- * lost until its holder has confirmed it again. All of this also runs once a day; a large disk is then compared in
- * thirty parts, one each day.
+ * Each node compares its disk with what the cluster has placed on it, and fetches whatever is
+ * missing. In addition, nodes that store the same files challenge each other to prove that they can
+ * read random ranges of those files. A copy that fails the challenge counts as lost until its
+ * holder confirms it again. The check also runs once a day in the background, where a large disk is
+ * compared in thirty parts, one per day.
  */
 
 import type { CID } from 'multiformats/cid'
@@ -55,20 +56,23 @@ export interface CopiesCheckComponents extends WorkerComponents {
   members: { others(): string[]; isMember(peerId: string): boolean }
   /** Returns the physical drives of this node. */
   location(): Promise<DriveLocation>
-  /** Undefined without a network. */
+  /** Opens streams to other nodes. Undefined if this node runs without a network. */
   streams: StreamOpener | undefined
-  /** Stores when and where the last daily check ended. */
+  /** Persists the time of the last daily check and the position at which it stopped. */
   table: Pick<Table, 'get' | 'put'>
-  /** Called with the number of ranges that this node has proven to another one. */
+  /** Called with the number of ranges that this node has just proven to another node. */
   onProven(ranges: number): void
   clock: Pick<Clock, 'now' | 'monotonicMs'>
 }
 
 export interface NodeCheck extends CheckCounts {
   peerId: string
-  /** The reason why the node wasn't checked. Empty if it was. */
+  /** Reason why the node could not be checked, or an empty string if it was checked. */
   error: string
-  /** Number of random ranges that it had to prove, and of extents for which it failed. */
+  /**
+   * Number of random ranges that the node was challenged to prove. `failed` is the number of
+   * extents for which a proof failed.
+   */
   asked: number
   failed: number
 }
@@ -77,17 +81,30 @@ const RETRY_MS = 60_000
 const KEY = 'daily-check'
 const AFTER_KEY = 'daily-check-after'
 const LOOKUPS_KEY = 'daily-check-lookups'
-/** The daily check makes this share of the lookups that a cycle is expected to need, and at least so many. */
+/**
+ * Fraction of a full cycle's expected chunk lookups that one daily check performs.
+ * `DAILY_CHUNKS_MIN` is the lower bound.
+ */
 const DAILY_SHARE = 1 / 30
 const DAILY_CHUNKS_MIN = 100_000
-/** A cycle that needs more speeds up: each day, it makes this share of the lookups by which it is over. */
+/**
+ * Catch-up rate for a cycle that needs more lookups than expected: each daily check performs at
+ * least this fraction of the excess so far.
+ */
 const OVERRUN_SHARE = 1 / 5
 const CHECK_TIMEOUT_MS = 10 * 60_000
 const PROVE_TIMEOUT_MS = 30_000
-/** Each proof has a whole chunk in memory, and a check reads the manifests of all files. */
+/**
+ * Maximum number of concurrent requests from one peer. The limit is low because each proof holds a
+ * whole chunk in memory, and a check reads the manifests of all files.
+ */
 const IN_FLIGHT_PER_PEER_MAX = 4
 const NO_COUNTS: CheckCounts = { checked: 0, missing: 0, repaired: 0 }
 
+/**
+ * Service that checks the cluster's copies, on demand and once a day, and serves the check, proof
+ * and read-back requests of other members.
+ */
 export class CopiesCheck implements Part {
   readonly serviceId = 'copies-check'
   readonly #components: CopiesCheckComponents
@@ -96,7 +113,10 @@ export class CopiesCheck implements Part {
   readonly #server: CallServer | undefined
   readonly #client: CallClient | undefined
   readonly #worker: PacedWorker
-  /** True if this node couldn't prove that it has a chunk, and hasn't looked for missing ones since. */
+  /**
+   * True if this node has failed to prove that it has a chunk, and has not scanned for missing
+   * chunks since.
+   */
   #hasFailed = false
   #hasNewDamage = false
 
@@ -135,19 +155,24 @@ export class CopiesCheck implements Part {
     })
   }
 
+  /** Starts serving requests from other members and schedules the daily check. */
   async start(): Promise<void> {
     await this.#client?.start()
     await this.#server?.start()
     this.#worker.start()
   }
 
+  /** Stops the daily check and stops serving requests. */
   async stop(): Promise<void> {
     await this.#worker.stop()
     await this.#server?.stop()
     await this.#client?.stop()
   }
 
-  /** Checks all nodes of the cluster at the same time. Nodes that don't answer are reported as such. */
+  /**
+   * Checks all nodes of the cluster concurrently. A node that does not respond is reported with an
+   * `error`.
+   */
   async run(options: AbortOptions = {}): Promise<NodeCheck[]> {
     const others = this.#components.members.others()
     const [own, ...checks] = await Promise.all([
@@ -157,7 +182,10 @@ export class CopiesCheck implements Part {
     return [{ peerId: this.#peerId, error: '', asked: 0, failed: 0, ...own }, ...checks]
   }
 
-  /** Lets the holders of some files read their copies. Returns for each file what {@link proveCopies} does. */
+  /**
+   * Asks the holders of the given files to read back their copies. Returns one result per file, as
+   * described in {@link proveCopies}.
+   */
   async readBack(
     files: readonly CID[],
     { allowsOneDisk, otherCopy, ...options }: AbortOptions & ProofRules,
@@ -185,7 +213,7 @@ export class CopiesCheck implements Part {
 
   async #readBackOwn(cids: readonly CID[], options: AbortOptions): Promise<ReadBackReport> {
     const { metadata, store, location } = this.#components
-    // Linearizable, so that this node also has the names of the files.
+    // The read is linearizable, which guarantees that this node also has the names of the files.
     await metadata.read(options)
     const areIntact: boolean[] = []
     for (const cid of cids) areIntact.push(await isStoredIntact(store, cid, options))
@@ -193,7 +221,10 @@ export class CopiesCheck implements Part {
     return { areIntact, location: await location() }
   }
 
-  /** Doesn't leave the known damage to the next daily check. What can't be repaired is reported as lost. */
+  /**
+   * Schedules an immediate repair of known corruption instead of waiting for the next daily check.
+   * Anything that cannot be repaired is reported as lost.
+   */
   repairSoon(): void {
     this.#hasNewDamage = true
     this.#worker.wake()
@@ -212,7 +243,7 @@ export class CopiesCheck implements Part {
     const stored = await table.get(KEY)
     const lastMs = stored === undefined ? clock.now() : Number(Buffer.from(stored).toString())
     const leftMs = lastMs + DAY_MS - clock.now()
-    // More than a day is left if the clock was ahead at the last check.
+    // More than a day can remain if the clock was running ahead during the last check.
     if (stored !== undefined && leftMs > 0 && leftMs <= DAY_MS + CLOCK_TOLERANCE_MS) return leftMs
     if (stored !== undefined) {
       await this.#repairPart(signal)
@@ -237,7 +268,8 @@ export class CopiesCheck implements Part {
     const [reason, cid] = await words(AFTER_KEY)
     const after = cid === undefined ? undefined : ({ reason, cid: parseCid(cid) } as RootPosition)
     const [made = 0, ofLastCycle = 0] = (await words(LOOKUPS_KEY)).map((word) => Number(word) || 0)
-    // A chunk is looked up once for each root that has it, so versions of a file need far more than are stored.
+    // A chunk is looked up once for every root that references it, so a file with many versions
+    // needs far more lookups than there are stored chunks.
     const expected = Math.max(ofLastCycle, (await store.stats({ signal })).chunks)
     const overrun = (made - expected) * OVERRUN_SHARE
     const chunksMax = Math.max(DAILY_CHUNKS_MIN, expected * DAILY_SHARE, overrun)
@@ -261,7 +293,8 @@ export class CopiesCheck implements Part {
     const node = { peerId, error: '', asked: 0, failed: 0, ...NO_COUNTS }
     try {
       const call = { ...options, timeoutMs: CHECK_TIMEOUT_MS, replyBodyBytesMax: 0 }
-      // First, because a check repairs what the proofs would find.
+      // The audit must come first, because the check would repair the faults that it is meant to
+      // detect.
       const proofs = await this.#audit(peerId, options)
       const { payload } = await this.#client!.call(peerId, METHOD.check, {}, call)
       return { ...node, ...decodeCounts(payload), ...proofs }
@@ -271,7 +304,10 @@ export class CopiesCheck implements Part {
     }
   }
 
-  /** Asks another node to prove random parts of the files that both nodes have. */
+  /**
+   * Challenges another node to prove random ranges of the files that both nodes store, and marks
+   * the extents that fail as unconfirmed.
+   */
   async #audit(peerId: string, options: AbortOptions): Promise<{ asked: number; failed: number }> {
     const { store, metadata, overview } = this.#components
     const client = this.#client
@@ -286,7 +322,7 @@ export class CopiesCheck implements Part {
     const extents = await failedExtents(store, audit, decodeProofs(payload, asked), options)
     if (extents.length > 0) {
       this.#log.warn({ peer: peerId, extents }, 'a node could not prove that it has its files')
-      // It confirms them again after it has looked at its disk.
+      // The other node confirms these extents again once it has checked its disk.
       await metadata.execute({ type: 'unconfirmExtents', peerId, extents }, options)
     }
     return { asked, failed: extents.length }

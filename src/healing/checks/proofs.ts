@@ -1,7 +1,8 @@
 /**
- * Proves that chunks can be read. The asking node has the same chunks and calculates the same hashes. The
- * nonce is new each time, so a node can't keep the answers in place of the chunks. A proof is HMAC-SHA-256
- * (RFC 2104) of a range, with the nonce as key.
+ * Challenge-response proofs that a node can read its chunks. A proof is the HMAC-SHA-256 (RFC 2104)
+ * of a byte range, keyed with a nonce. The challenger stores the same chunks and computes the same
+ * hashes. Every challenge uses a fresh nonce, so a node cannot store the responses instead of the
+ * chunks.
  */
 import { createHmac, randomBytes, randomInt, timingSafeEqual } from 'node:crypto'
 import { type AbortOptions, DpsError, toDpsError } from '../../base/index.js'
@@ -26,11 +27,14 @@ import { readChunk } from './read-chunk.js'
 
 type Store = Pick<ChunkStore, 'get' | 'quarantine'>
 
-/** Largest number of extents from which the ranges of one challenge come. */
+/** Maximum number of extents from which the ranges of one challenge are drawn. */
 const EXTENTS_MAX = 4
 const RANGE_BYTES_MAX = 64 * 1024
 
-/** Damaged chunks that this finds are quarantined, so that they are repaired. */
+/**
+ * Computes one proof for each range of a challenge. The proof is empty if the range cannot be read.
+ * Corrupt chunks are quarantined so that they get repaired.
+ */
 export async function prove(
   store: Store,
   { nonce, ranges }: Challenge,
@@ -47,11 +51,14 @@ export async function prove(
 }
 
 export interface Audit extends Challenge {
-  /** The extent of each range. */
+  /** The extent that each range belongs to, in the same order as `ranges`. */
   extents: readonly ExtentNumber[]
 }
 
-/** Chooses random ranges that both nodes must have. Slices have no second copy, so they are left out. */
+/**
+ * Builds a challenge from random ranges that both nodes are expected to store. Erasure-coded slices
+ * are excluded, because there is no second copy to compare them with.
+ */
 export async function newAudit(
   store: Store,
   metadata: StateReader,
@@ -82,7 +89,10 @@ export async function newAudit(
   return { nonce: randomBytes(NONCE_BYTES), ranges, extents }
 }
 
-/** Without an extent that is damaged here, because that says nothing about the other node. */
+/**
+ * Lists the chunks of an extent. Returns an empty list if a local manifest is missing or corrupt,
+ * because local corruption says nothing about the other node.
+ */
 async function chunksOf(
   view: View,
   extent: ExtentNumber,
@@ -113,7 +123,10 @@ async function chunksOf(
   }
 }
 
-/** @returns the extents of which the other node couldn't prove a range */
+/**
+ * Compares another node's proofs with locally computed ones, and returns the extents in which at
+ * least one proof is wrong.
+ */
 export async function failedExtents(
   store: Store,
   audit: Audit,
@@ -121,7 +134,7 @@ export async function failedExtents(
   options: AbortOptions,
 ): Promise<ExtentNumber[]> {
   const own = await prove(store, audit, options)
-  // A range that is damaged here says nothing about the other node.
+  // Ranges that are corrupt locally are ignored, because they say nothing about the other node.
   const isWrong = (proof: Uint8Array, i: number) =>
     proof.length > 0 && (answer[i]!.length !== proof.length || !timingSafeEqual(answer[i]!, proof))
   return [...new Set(audit.extents.filter((_, i) => isWrong(own[i]!, i)))]

@@ -1,8 +1,9 @@
 /**
  * Proves that files would survive the loss of a disk, before `put --move` deletes their originals.
  *
- * The cluster's state only names the holders of a file. So each holder reads all of its copy or slice, verifies the
- * hashes, and says which physical drives it uses. Two members on one drive count as one copy.
+ * The cluster state only records which members should hold a file. Each holder therefore reads its
+ * entire copy or slice, verifies the hashes, and reports which physical drives it uses. Two members
+ * that share a drive count as one copy.
  */
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, batches, DpsError, toDpsError } from '../../base/index.js'
@@ -12,38 +13,45 @@ import type { ChunkStore, DriveLocation } from '../../store/index.js'
 import { READ_BACK_MAX, type ReadBackReport } from './codec.js'
 import { readChunk } from './read-chunk.js'
 
-/** Asks a member to read contents. Resolves to undefined if it doesn't answer, or is too old for that. */
+/**
+ * Asks a member to read back and verify the given objects. Resolves to undefined if the member does
+ * not respond, or runs a version that does not support the request.
+ */
 export type AskHolder = (
   peerId: string,
   cids: readonly CID[],
 ) => Promise<ReadBackReport | undefined>
 
 export interface ProofRules {
-  /** True if it is enough that a file can be read now. */
+  /** If true, a file only has to be readable now, and need not survive the loss of a disk. */
   allowsOneDisk: boolean
-  /** Where a vault has a verified copy of all the files. It counts as a second copy, but never as the only one. */
+  /**
+   * Location of a vault that has a verified copy of all the files. The vault counts as a second
+   * copy, but never as the only one.
+   */
   otherCopy?: DriveLocation | undefined
 }
 
-/** Stands for {@link ProofRules.otherCopy} among the peer ids. */
+/** Placeholder peer id that represents {@link ProofRules.otherCopy}. */
 const VAULT = ''
 
-/** A whole copy of a part of a file, or one slice of its erasure code. */
+/** One holder's share of a {@link Part}: either a full copy or one erasure-coded slice. */
 interface Copy {
   peerId: string
   cid: CID
   slice: number | undefined
 }
 
-/** A file, or one segment of it. It can be read from one whole copy, or from `needed` different slices. */
+/** A file or one of its segments. Reading it takes one full copy or `needed` distinct slices. */
 interface Part {
   copies: Copy[]
   needed: number
 }
 
 /**
- * Returns for each file whether its holders have just read enough of it to survive the loss of any one drive. Nothing
- * is read for a file whose copies could not suffice. Cold and unknown files are never proven.
+ * Returns, for each file, whether its holders have just read back enough data for it to survive the
+ * loss of any single drive. A file is not read at all if its copies would be insufficient even when
+ * intact. The result is always false for cold and unknown files.
  */
 export async function proveCopies(
   view: Getter,
@@ -85,7 +93,10 @@ export async function proveCopies(
   return partsOfFiles.map((parts) => survives(parts, (copy) => intact.has(keyOf(copy))))
 }
 
-/** Whether every block of a content can be read from this store and matches its hash. Corrupt chunks are quarantined. */
+/**
+ * Checks whether every block under `root` can be read from this store and matches its hash. Corrupt
+ * chunks are quarantined.
+ */
 export async function isStoredIntact(
   store: Pick<ChunkStore, 'get' | 'quarantine'>,
   root: CID,
@@ -124,8 +135,8 @@ function isReadable({ copies, needed }: Part, isUsable: (copy: Copy) => boolean)
 }
 
 /**
- * Returns the members that would fail together, for the loss of each drive. A member that doesn't know
- * its drives is assumed to use every drive of its machine.
+ * Returns, for each physical drive, the set of members that would fail if that drive were lost. A
+ * member that cannot identify its drives is assumed to use every drive in its machine.
  */
 function driveFailures(locations: ReadonlyMap<string, DriveLocation>): Set<string>[] {
   const failures: Set<string>[] = []
@@ -141,7 +152,10 @@ function driveFailures(locations: ReadonlyMap<string, DriveLocation>): Set<strin
   return failures
 }
 
-/** Returns the distinct contents of each holder. Files that share an extent also share its slices. */
+/**
+ * Groups the distinct objects to read by holder. Deduplication is needed because files in the same
+ * extent share its slices.
+ */
 function byHolder(parts: readonly Part[]): Map<string, Map<string, CID>> {
   const held = new Map<string, Map<string, CID>>()
   for (const { peerId, cid } of parts.flatMap(({ copies }) => copies))

@@ -1,9 +1,13 @@
-/** Reads a chunk and compares its bytes with its digest. Damaged chunks are quarantined. */
+/** Verified chunk reads, shared by the scrubber, the verifier and the storage proofs. */
 import { type AbortOptions, DpsError } from '../../base/index.js'
 import { type Digest, verifyChunk } from '../../content/index.js'
 import type { ChunkStore } from '../../store/index.js'
 
-/** @returns the bytes, the reason why they are damaged, or undefined if the chunk is not stored */
+/**
+ * Reads a chunk and verifies it against its digest. A corrupt chunk is quarantined.
+ * @returns the bytes, a string that describes the corruption, or undefined if the chunk is not
+ *   stored
+ */
 export async function readChunk(
   store: Pick<ChunkStore, 'get' | 'quarantine'>,
   digest: Digest,

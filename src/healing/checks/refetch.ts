@@ -1,30 +1,44 @@
-/** Fetches the chunks that a repair needs, without waiting for peers if none can have them. */
+/** Fetches the chunks that a repair needs. Does not wait for peers if no peer could have them. */
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, Limit } from '../../base/index.js'
 import type { FetchOptions, FilesNetwork } from '../../read/index.js'
 import type { RefetchOptions } from './verifier.js'
 
 export interface RefetchComponents {
-  /** Calculates the missing chunks of a slice. @returns false if the root is not a slice */
+  /**
+   * Reconstructs the missing chunks of an erasure-coded slice.
+   * @returns false if `root` is not a slice
+   */
   repairSlice(root: CID, options: AbortOptions): Promise<boolean>
   fetch(cid: CID, options: FetchOptions): Promise<void>
-  /** Undefined without a network. A fetch then waits for no peer anyway. */
+  /**
+   * Finds the members that have an object. Undefined if this node runs without a network, in which
+   * case a fetch never waits for peers anyway.
+   */
   network: Pick<FilesNetwork, 'membersWith'> | undefined
-  /** Whether any peer is connected, also one outside of the cluster. */
+  /** Returns whether any peer is connected, including peers outside the cluster. */
   hasPeers(): boolean
-  /** Whether a member is neither connected nor offline, as after a start. */
+  /**
+   * Returns whether some member is not connected yet but is not considered offline either, as
+   * happens right after startup.
+   */
   expectsMember(): boolean
 }
 
-/** Returns the `refetch` of a verifier. It may be called for many chunks at once. */
+/**
+ * Creates the `refetch` function for a verifier. The function may be called concurrently for many
+ * chunks.
+ */
 export function refetcher(components: RefetchComponents) {
   const { repairSlice, fetch, network, hasPeers, expectsMember } = components
-  // One calculation repairs all chunks of a slice, and needs much memory.
+  // Slices are reconstructed one at a time, because one reconstruction repairs all chunks of a
+  // slice and uses a lot of memory.
   const slices = new Limit(1)
   const mayPeerSend = async (cid: CID, { membersOnly, signal }: RefetchOptions) => {
     if (network === undefined || expectsMember()) return true
     if (!membersOnly) return hasPeers()
-    // On a slow link, the answer may wait behind the chunks of the other repairs.
+    // Members that do not respond are included, because on a slow link the response may be queued
+    // behind the chunks of other repairs.
     const [members = []] = await network.membersWith([cid], { signal, orSilent: true })
     return members.length > 0
   }

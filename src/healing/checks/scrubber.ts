@@ -1,10 +1,12 @@
 /**
- * Reads every stored chunk once in each period, so that silent damage is found while other copies exist. It also finds
- * garbage that the queue has missed, and corrects the counters.
+ * Reads every stored chunk once per period, so that silent corruption is found while other copies
+ * still exist. The scrubber also finds garbage that the collection queue has missed, and corrects
+ * the counters.
  *
- * Chunks are read in the order of their digests. Digests are random, so a pass that is at half of all possible
- * digests has read half of the chunks. Every few hours this class reads as far as the time since the beginning of the
- * pass demands, so disks can sleep in between. After a restart it continues at the same digest, and a node that was off catches up slowly.
+ * Chunks are read in digest order. Digests are uniformly distributed, so a pass that is halfway
+ * through the digest space has read half of the chunks. Every few hours the scrubber reads in a
+ * burst until it is back on schedule, which lets disks spin down in between. After a restart it
+ * resumes at the same digest, and a node that was powered off catches up gradually.
  */
 
 import {
@@ -26,40 +28,43 @@ import type { Verifier, VerifyEvent } from './verifier.js'
 export interface ScrubberComponents extends WorkerComponents {
   store: Pick<ChunkStore, 'list' | 'get' | 'quarantine'>
   verifier: Pick<Verifier, 'verify' | 'repairDamaged'>
-  /** Called with the chunks that were read. */
+  /** Checks the chunks that were just read for garbage. */
   findGarbage?(digests: readonly Digest[]): Promise<void>
-  /** Called at the end of each pass. */
+  /** Recomputes the counters at the end of each pass. */
   recount?(options: AbortOptions): Promise<void>
-  /** Called at the end of `run`. */
+  /** Verifies the metadata at the end of a manual `run`. */
   checkMetadata?(options: AbortOptions): Promise<void>
-  /** Stores the progress. */
+  /** Persists the progress of the current pass. */
   table: Pick<Table, 'get' | 'put'>
   clock: Pick<Clock, 'now' | 'monotonicMs'>
 }
 
 export interface ScrubberInit {
-  /** Time in which all chunks are read once. 0: only `run` reads them. */
+  /**
+   * Time in which a background pass reads every chunk once. If 0, chunks are only read by an
+   * explicit `run`.
+   */
   periodMs: number
 }
 
 export interface ScrubStatus {
-  /** `off`: the settings say that nothing is read in the background. */
+  /** State of background scrubbing. `off` means that it is disabled in the settings. */
   state: 'on' | 'paused' | 'off'
   periodMs: number
-  /** Milliseconds since the epoch. */
+  /** Start time of the current pass, in milliseconds since the Unix epoch. */
   startedMs: number
-  /** How much of the current pass is done, from 0 to 1. */
+  /** Completed fraction of the current pass, from 0 to 1. */
   done: number
   checked: number
-  /** Number of chunks that this pass found damaged. They may have been repaired since. */
+  /** Number of corrupt chunks found in this pass. They may have been repaired since. */
   damaged: number
-  /** The end of the last complete pass. Undefined if there was none. */
+  /** Time at which the last complete pass ended, or undefined if no pass has completed yet. */
   lastEndedMs: number | undefined
 }
 
 interface Progress {
   startedMs: number
-  /** The last digest that was read, in hex. Empty at the beginning of a pass. */
+  /** Hex digest of the last chunk that was read. Empty at the start of a pass. */
   after: string
   checked: number
   damaged: number
@@ -68,19 +73,25 @@ interface Progress {
 }
 
 const KEY = 'scrub'
-/** A short period is read in at least this many bursts. */
+/** Minimum number of bursts per pass, which matters only if the period is short. */
 const BURSTS_MIN = 4
-/** The first requests after a start don't share the node with a burst. */
+/**
+ * Delay before the first burst, so that scrubbing does not compete with the first requests after
+ * startup.
+ */
 const FIRST_BURST_MS = 60_000
 const RETRY_MS = 10 * 60_000
-/** The worker rests after this many bytes, so that users' requests stay fast. */
+/** Number of bytes after which the worker pauses, so that user requests stay fast. */
 const STEP_BYTES = 64 * 1024 * 1024
-/** The same for small chunks. */
+/**
+ * Number of chunks after which the worker pauses, even if they are too small to reach `STEP_BYTES`.
+ */
 const STEP_CHUNKS = 8192
 const SHARE = 0.1
-/** Bytes of a digest that are enough to tell how far a pass is. */
+/** Number of leading digest bytes used to compute the progress of a pass. */
 const POSITION_BYTES = 6
 
+/** Service that verifies all stored chunks in the background and repairs the corrupt ones. */
 export class Scrubber implements Part {
   readonly serviceId = 'scrubber'
   readonly #components: ScrubberComponents
@@ -101,20 +112,24 @@ export class Scrubber implements Part {
     })
   }
 
+  /** Loads the saved progress and, unless it is disabled, schedules background scrubbing. */
   async start(): Promise<void> {
     const { table, clock } = this.#components
     const stored = await table.get(KEY)
     if (stored !== undefined) this.#progress = JSON.parse(Buffer.from(stored).toString())
-    // A machine that never runs until the next burst must catch up at its next start. A full disk may refuse this.
+    // The start time is saved now, so that a machine that never stays on until the first burst
+    // still catches up on its next start. The write may fail on a full disk.
     else await this.#save({ startedMs: clock.now() }).catch(() => {})
     if (this.#periodMs > 0)
       this.#worker.start(Math.min(FIRST_BURST_MS, this.#periodMs / BURSTS_MIN))
   }
 
+  /** Stops background scrubbing. The next start resumes from the saved position. */
   stop(): Promise<void> {
     return this.#worker.stop()
   }
 
+  /** Returns the state of background scrubbing and the progress of the current pass. */
   status(): ScrubStatus {
     const { after, isPaused, lastEndedMs, startedMs, checked, damaged } = this.#progress
     return {
@@ -128,13 +143,19 @@ export class Scrubber implements Part {
     }
   }
 
-  /** Pauses or resumes background scrubbing. The choice survives a restart. `run` also works during a pause. */
+  /**
+   * Pauses or resumes background scrubbing. The setting survives a restart. `run` still works while
+   * scrubbing is paused.
+   */
   async setPaused(isPaused: boolean): Promise<void> {
     await this.#save({ isPaused })
     this.#worker.wake()
   }
 
-  /** Reads all chunks now, and repairs damaged ones from other nodes. The next pass then begins. */
+  /**
+   * Reads all chunks now and repairs corrupt ones from other nodes. A new background pass starts
+   * afterwards.
+   */
   async *run(options: AbortOptions = {}): AsyncGenerator<VerifyEvent> {
     for await (const event of this.#components.verifier.verify({ ...options, repair: true })) {
       if (event.type === 'summary') {
@@ -147,12 +168,16 @@ export class Scrubber implements Part {
     }
   }
 
-  /** @returns milliseconds until the next look, or 0 if there is more to read now */
+  /**
+   * Scrubs the next batch of chunks that are due.
+   * @returns the delay until the next step in milliseconds, 0 if more chunks are already due, or
+   *   undefined if scrubbing is paused
+   */
   async #look(signal: AbortSignal): Promise<number | undefined> {
     const { store, clock } = this.#components
     const progress = this.#progress
     if (progress.isPaused) return undefined
-    // The clock may have been set back. The pass then continues where it is.
+    // If the clock has jumped backwards, the pass continues from its current position.
     const doneMs = this.status().done * this.#periodMs
     if (progress.startedMs > clock.now()) {
       await this.#save({ startedMs: Math.floor(clock.now() - doneMs) })
@@ -177,7 +202,7 @@ export class Scrubber implements Part {
       bytes += sizeBytes
     }
     await this.#findGarbage(digests)
-    // Another pass has begun meanwhile.
+    // The progress changed during this step, for example because a new pass has started.
     if (this.#progress !== progress) return 0
     const found = damaged - progress.damaged
     if (bytes > 0) await this.#save({ after, checked, damaged })
@@ -192,7 +217,10 @@ export class Scrubber implements Part {
     this.#log.warn({ damaged: found, repaired }, 'found damaged chunks')
   }
 
-  /** A failure, for example on a full disk, must not stop the search for damage. */
+  /**
+   * Checks the given chunks for garbage. Errors, such as a full disk, are only logged because they
+   * must not stop the scan for corruption.
+   */
   async #findGarbage(digests: readonly Digest[]): Promise<void> {
     await this.#components.findGarbage?.(digests).catch((err) => {
       this.#log.warn({ err }, 'could not look for garbage')
@@ -214,7 +242,7 @@ export class Scrubber implements Part {
   }
 }
 
-/** Where a digest is among all possible ones, from 0 to 1. */
+/** Returns the relative position of a digest in the space of all digests, from 0 to 1. */
 function positionOf(digest: Digest): number {
   const first = Buffer.from(digest.buffer, digest.byteOffset, POSITION_BYTES)
   return first.readUIntBE(0, POSITION_BYTES) / 2 ** (8 * POSITION_BYTES)

@@ -1,6 +1,25 @@
 /**
- * Reads and checks stored data: the CRC of each record, and the digest of its bytes. Then it
- * follows all kept roots to find missing chunks, and the files that need damaged ones.
+ * Finds corrupt and missing chunks in the local store, reports the affected files, and optionally
+ * repairs the chunks from peers.
+ *
+ * A full run has three phases. First it reads every stored chunk, which checks the CRC of its
+ * record and the digest of its bytes, and quarantines the chunks that fail. Next it walks the
+ * manifests of all kept (pinned or placed) roots, because a missing chunk is not in the store's
+ * index and can only be found from the files that need it. Finally it repairs and reports each bad
+ * chunk once. A quick run reads only manifests and the chunks that are already known to be corrupt.
+ *
+ * The verifier maintains these invariants:
+ *
+ * - A chunk counts as repaired only after it has been made durable and has been read back intact.
+ * - The CIDs of private files are requested only from members of the cluster.
+ * - A missing chunk is reported only if its root is still kept, because garbage collection runs
+ *   concurrently.
+ * - If a repair fails, the affected placed roots are passed to `onLost`, so that the cluster stops
+ *   counting those copies.
+ *
+ * A repair needs the root of a chunk, because usually only roots are announced, but there is no
+ * index from chunks to roots. To avoid reading every manifest, {@link Verifier.repairDamaged} first
+ * tries the roots that are stored near the chunk in the chunk log.
  */
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, batches, readAhead } from '../../base/index.js'
@@ -18,7 +37,10 @@ import {
 import type { ChunkInfo, ChunkStore, KeptRoot, References } from '../../store/index.js'
 import { readChunk } from './read-chunk.js'
 
-/** `checked` and `total` count chunks. `bytes` is the size of those that were checked. */
+/**
+ * An event emitted during verification. In `progress` events, `checked` and `total` are numbers of
+ * chunks, and `bytes` is the total size of the chunks checked so far.
+ */
 export type VerifyEvent =
   | { type: 'progress'; checked: number; total: number; bytes: number }
   | { type: 'damaged'; cid: string; reason: string; repaired: boolean; files: string[] }
@@ -32,11 +54,14 @@ export interface VerifySummary {
 
 export interface RefetchOptions extends AbortOptions {
   /**
-   * The root that the chunk belongs to. Mostly only roots are announced, so its providers are
-   * asked.
+   * Root that the chunk belongs to. The chunk is requested from the providers of this root, because
+   * usually only roots are announced.
    */
   root: CID
-  /** True for private content: peers outside of the cluster must not learn its CIDs. */
+  /**
+   * Restricts the fetch to cluster members. True for private files, whose CIDs must not be revealed
+   * to other peers.
+   */
   membersOnly: boolean
 }
 
@@ -48,44 +73,59 @@ export interface VerifierComponents {
   references: Pick<References, 'keptRoots' | 'keptAmong' | 'areReferenced' | 'settle' | 'arePublic'>
   /** Fetches one chunk or manifest from peers and stores it. Rejects when no peer has it. */
   refetch?(cid: CID, options: RefetchOptions): Promise<void>
-  /** Called with roots that the cluster has placed here, and that still lack chunks after a repair. */
+  /**
+   * Called with the roots that the cluster has placed on this node and that are still missing
+   * chunks after a repair.
+   */
   onLost?(roots: readonly CID[], options: AbortOptions): Promise<void>
-  /** Returns the paths of these contents in the cluster's namespace, by the text of their CIDs. */
+  /**
+   * Returns the paths in the cluster's namespace that refer to the given CIDs, keyed by formatted
+   * CID.
+   */
   pathsOf?(cids: readonly CID[], options: AbortOptions): Promise<ReadonlyMap<string, string[]>>
-  /** Verifies the files of the metadata. @throws DATA_LOSS */
+  /**
+   * Verifies the on-disk files of the metadata store.
+   * @throws DATA_LOSS if they are corrupt
+   */
   checkMetadata?(options: AbortOptions): Promise<void>
-  /** Throws if the content was destroyed on purpose. */
+  /** Throws if the object with this CID was deliberately purged. */
   checkPurged?(cid: CID, options: AbortOptions): Promise<void>
 }
 
 export interface VerifyOptions extends AbortOptions {
   /**
-   * Checks only what this CID leads to. Without it: everything stored, and everything that must
-   * be here.
+   * Restricts the check to the blocks reachable from this CID. By default, the check covers
+   * everything that is stored on this node or should be.
    */
   cid?: CID
-  /** Also verifies the files of the metadata. */
+  /** Also verifies the on-disk files of the metadata store. */
   checksMetadata?: boolean
-  /** Fetches damaged chunks from peers. */
+  /** Repairs corrupt and missing chunks by fetching them from peers. */
   repair?: boolean
-  /** Reads only manifests: finds chunks that are missing, and damage that earlier reads have found. */
+  /**
+   * Skips reading the data. A quick check reads manifests to find missing chunks, and reports
+   * corruption that earlier reads have detected.
+   */
   quick?: boolean
 }
 
-/** Number of chunks that are read and hashed at the same time. */
+/** Number of chunks that are read and hashed concurrently. */
 const READ_AHEAD = 4
-/** Number of chunks that are fetched at the same time, so that their timeouts don't add up. */
+/** Number of chunks that are fetched concurrently, so that their timeouts don't add up. */
 const REPAIRS_AT_ONCE = 32
 const LOOKUP_CHUNKS = 512
 const PROGRESS_EVERY_MS = 100
-/** Largest number of file names reported with one damaged chunk. */
+/** Maximum number of file names reported for one corrupt chunk. */
 const FILES_MAX = 10
 /**
- * Largest number of roots whose providers are asked for a damaged chunk; each attempt may take
- * until its timeout.
+ * Maximum number of roots whose providers are asked for a corrupt chunk. The number is small
+ * because each attempt may run until it times out.
  */
 const ROOTS_MAX = 3
-/** The first block of a file is usually stored within this distance from its chunks: the size of an extent. */
+/**
+ * Distance in the chunk log within which a file's root manifest is usually stored from its chunks.
+ * It equals the size of an extent.
+ */
 const NEAR_BYTES = 64 * 1024 * 1024
 const MISSING = 'it is not stored here'
 
@@ -97,19 +137,24 @@ interface Ref {
 interface Damage {
   ref: Ref
   reason: string
-  /** Roots that need the chunk; at most {@link FILES_MAX}. */
+  /** Roots that reference the chunk, limited to {@link FILES_MAX}. */
   roots: KeptRoot[]
   repaired: boolean
-  /** Attempts that have failed, so that the run doesn't wait for them again. */
+  /**
+   * Fetch attempts that have already failed, recorded so that the run does not wait for them again.
+   */
   failed?: string[] | undefined
 }
 
-/** Where a check of the kept roots goes on. */
+/** Cursor from which an incremental check of the kept roots resumes. */
 export type RootPosition = Pick<KeptRoot, 'cid' | 'reason'>
 
 type Roots = AsyncIterable<KeptRoot> | Iterable<KeptRoot>
 
-/** Looks for missing chunks below all roots without reading the others, and repairs what it finds. */
+/**
+ * Finds and repairs missing chunks under all kept roots, without reading the data chunks that are
+ * present.
+ */
 export function repairMissing(
   verifier: Pick<Verifier, 'verify'>,
   options: AbortOptions,
@@ -123,19 +168,23 @@ async function summaryOf(events: AsyncIterable<VerifyEvent>): Promise<VerifySumm
   return found
 }
 
+/** Verifies the chunks in the local store and repairs those that are corrupt or missing. */
 export class Verifier {
   readonly #components: VerifierComponents
-  /** The roots that need each damaged chunk, by its digest. */
+  /** Cache of the roots that reference each corrupt chunk, keyed by the chunk's digest. */
   #needing = new Map<string, CID[]>()
 
   constructor(components: VerifierComponents) {
     this.#components = components
   }
 
-  /** Reports each damaged chunk once, at the end, together with the files that need it. */
+  /**
+   * Runs a verification and yields its progress. Each corrupt or missing chunk is reported once, at
+   * the end, along with the files that it affects.
+   */
   async *verify(options: VerifyOptions = {}): AsyncGenerator<VerifyEvent> {
     for await (const event of new VerifyRun(this.#components, options).run()) {
-      // Last, so that its error doesn't keep the chunks from being repaired.
+      // The metadata is checked last, so that an error there does not prevent the repair of chunks.
       if (event.type === 'summary' && options.checksMetadata)
         await this.#components.checkMetadata?.(options)
       yield event
@@ -143,8 +192,8 @@ export class Verifier {
   }
 
   /**
-   * The roots that need a chunk which an earlier read has found damaged. Reads all manifests only if there is new
-   * damage to a referenced chunk.
+   * Returns the roots that reference a chunk which an earlier read found to be corrupt. The result
+   * is cached, so all manifests are scanned only when another referenced chunk has become corrupt.
    */
   async damagedRoots(options: AbortOptions = {}): Promise<CID[]> {
     const keys = (await this.#neededDamage(options)).map(({ digest }) => digestKey(digest))
@@ -158,7 +207,7 @@ export class Verifier {
     const damaged: ChunkInfo[] = []
     for await (const chunk of store.damaged(options)) damaged.push(chunk)
     if (damaged.length === 0) return []
-    // Without complete counts, each chunk may be needed.
+    // If the reference counts are incomplete, any chunk might be needed.
     const isCounted = await references.settle(options).then(
       (unreadable) => unreadable.length === 0,
       () => false,
@@ -168,8 +217,8 @@ export class Verifier {
   }
 
   /**
-   * Repairs the chunks that earlier reads have found damaged. It looks for their files among those that were stored at
-   * about the same time, and among all files only if the repair fails.
+   * Repairs the chunks that earlier reads found to be corrupt. It first searches for their files
+   * among those stored at about the same time, and scans all files only if that repair fails.
    */
   async repairDamaged(options: AbortOptions = {}): Promise<VerifySummary> {
     const { references } = this.#components
@@ -188,7 +237,10 @@ export class Verifier {
     }
   }
 
-  /** The roots that are known to need damaged chunks, and those that are near the other damaged chunks in the log. */
+  /**
+   * Returns the roots that are known to reference corrupt chunks. For corrupt chunks with no known
+   * root, it adds the roots stored near them in the chunk log.
+   */
   async #likelyRoots(options: AbortOptions): Promise<KeptRoot[]> {
     const { store, references } = this.#components
     const known = new Map<string, CID>()
@@ -218,10 +270,12 @@ export class Verifier {
   }
 
   /**
-   * Like {@link repairMissing} for the next roots, until they have `chunksMax` chunks together.
+   * Performs one increment of {@link repairMissing}: checks the roots that follow `after` until
+   * they add up to `chunksMax` chunks.
    *
-   * @returns `last`: the value of `after` for the next call. Undefined after the last root. `followed`: the chunks of
-   * these roots. One that they share counts for each of them
+   * @returns the summary, plus `last` and `followed`. `last` is the `after` value for the next
+   *   call, or undefined once all roots are done. `followed` is the number of chunks visited, where
+   *   a shared chunk counts once per root.
    */
   async repairNext({
     after,
@@ -253,10 +307,10 @@ class VerifyRun {
   readonly #repair: boolean
   readonly #isQuick: boolean
   readonly #options: AbortOptions
-  /** The CID to verify; undefined for everything. */
+  /** The CID to verify, or undefined to verify everything. */
   readonly #asked: CID | undefined
   readonly #damages = new Map<string, Damage>()
-  /** The number of blocks that were found below the roots so far. */
+  /** Number of blocks visited under the roots so far. */
   followed = 0
   #checked = 0
   #bytes = 0
@@ -270,18 +324,22 @@ class VerifyRun {
     this.#options = signal === undefined ? {} : { signal }
   }
 
-  /** @param roots those to follow. @default all */
+  /**
+   * Performs the verification and yields its events, ending with a summary.
+   * @param roots the roots to walk
+   * @default all kept roots
+   */
   async *run(roots?: Roots, { withKnownDamage = true } = {}): AsyncGenerator<VerifyEvent> {
     if (this.#asked !== undefined) yield* this.#checkTree(this.#asked)
     else if (withKnownDamage) yield* this.#checkStored()
-    // A content that is missing completely is not in the index. Only following the kept roots
-    // finds it.
+    // An object that is missing entirely does not appear in the index, so it can only be found by
+    // walking the kept roots.
     if (this.#asked === undefined || this.#damages.size > 0) await this.#followKept(roots)
     const names = await this.#namesOfRoots()
     let repaired = 0
     const repair = async (damage: Damage) => {
       if (this.#repair) await this.#refetch(damage, damage.roots)
-      // A lost disk has millions of them.
+      // Frees memory, because a lost disk produces millions of these records.
       damage.failed = undefined
       return damage
     }
@@ -293,19 +351,24 @@ class VerifyRun {
       yield { type: 'damaged', cid, reason, repaired: damage.repaired, files }
     }
     if (this.#repair) await this.#reportLost()
-    // A repaired manifest leads to chunks that could not be counted before.
+    // A repaired manifest may reference chunks that could not be counted before.
     if (repaired > 0) await this.#components.references.settle(this.#options)
     yield { type: 'summary', checked: this.#checked, damaged: this.#damages.size, repaired }
   }
 
-  /** The roots that need each damaged or missing chunk, by its digest. */
+  /**
+   * Returns the roots that reference each corrupt or missing chunk, keyed by the chunk's digest.
+   */
   async findRoots(): Promise<Map<string, CID[]>> {
     await this.#addKnownDamage()
     await this.#followKept()
     return new Map([...this.#damages].map(([key, { roots }]) => [key, roots.map(({ cid }) => cid)]))
   }
 
-  /** Damage that earlier reads found. Another read may succeed. */
+  /**
+   * Records the chunks that earlier reads found to be corrupt. Each one is read again first,
+   * because a retry may succeed.
+   */
   async #addKnownDamage(): Promise<void> {
     const known = this.#components.store.damaged(this.#options)
     for await (const { digest, kind, reason } of known) {
@@ -314,7 +377,10 @@ class VerifyRun {
     }
   }
 
-  /** The cluster must not count these copies, and this node tries again to complete them. */
+  /**
+   * Reports the placed roots that could not be repaired, so that the cluster stops counting these
+   * copies and this node keeps trying to complete them.
+   */
   async #reportLost(): Promise<void> {
     const lost = [...this.#damages.values()].filter(({ repaired }) => !repaired)
     const roots = lost.flatMap(({ roots }) => roots.filter(({ reason }) => reason === 'placed'))
@@ -342,8 +408,8 @@ class VerifyRun {
   }
 
   /**
-   * A content that is not kept here counts as public, as for a get: the caller has decided to ask
-   * for it.
+   * Returns the root record for a requested CID. A CID that is not kept on this node is treated as
+   * public, as it is by `get`, because the caller has explicitly asked for it.
    */
   async #rootOf(cid: CID): Promise<KeptRoot> {
     const kept = await this.#components.references.keptAmong([cid])
@@ -385,7 +451,10 @@ class VerifyRun {
     return damage
   }
 
-  /** Finds chunks that are missing below the kept roots, and the roots that need damaged chunks. */
+  /**
+   * Walks the kept roots to find missing chunks, and records which roots reference each corrupt or
+   * missing chunk.
+   */
   async #followKept(roots?: Roots): Promise<void> {
     let batch: { ref: Ref; root: KeptRoot }[] = []
     const look = async () => {
@@ -410,7 +479,10 @@ class VerifyRun {
     await look()
   }
 
-  /** A repair fetches the missing manifests of the next roots meanwhile: the walk would wait for one after the other. */
+  /**
+   * Lists all kept roots. During a repair it prefetches the missing manifests of upcoming roots
+   * concurrently, because the walk would otherwise fetch them one at a time.
+   */
   #allRoots(): Roots {
     const { store, references } = this.#components
     const roots = references.keptRoots(this.#options)
@@ -426,8 +498,8 @@ class VerifyRun {
   }
 
   /**
-   * Yields everything below a root, each digest once. Skips the children of an unreadable
-   * manifest.
+   * Yields every block of the tree under a root, each digest only once. The children of an
+   * unreadable manifest are skipped.
    */
   async *#walk(root: KeptRoot): AsyncGenerator<Ref> {
     const seen = new Set<string>()
@@ -442,7 +514,10 @@ class VerifyRun {
     }
   }
 
-  /** A root may be released and freed after it was listed. Then nothing is missing. */
+  /**
+   * Checks whether a root is still kept. A root may be released and garbage-collected after it was
+   * listed, in which case its chunks do not count as missing.
+   */
   async #isStillKept({ cid }: KeptRoot): Promise<boolean> {
     return (await this.#components.references.keptAmong([cid])).length > 0
   }
@@ -452,28 +527,31 @@ class VerifyRun {
     if (!(bytes instanceof Uint8Array) && this.#repair) {
       if (bytes === MISSING && this.#asked === undefined && !(await this.#isStillKept(root)))
         return []
-      // The manifest is repaired at once, so that its children can be checked too.
+      // The manifest is repaired immediately, so that its children can be checked too.
       const damage = this.#addDamage(ref, bytes)
       await this.#refetch(damage, [root])
       if (damage.repaired) bytes = await this.#readable(ref.digest)
     }
     if (!(bytes instanceof Uint8Array)) return []
     try {
-      // Reversed, because the stack returns the last child first. So the chunks come in the order
-      // of the content.
+      // The children are pushed onto a stack, so reversing them makes the chunks come out in file
+      // order.
       return [...manifestChildren(decodeManifest(bytes))].reverse()
     } catch {
       return []
     }
   }
 
-  /** Returns why a chunk is damaged or missing, or `undefined` when it is intact. */
+  /** Returns the reason why a chunk is corrupt or missing, or `undefined` if it is intact. */
   async #check({ digest }: Ref): Promise<string | undefined> {
     const bytes = await this.#readable(digest)
     return bytes instanceof Uint8Array ? undefined : bytes
   }
 
-  /** Returns the bytes, or the reason why there are none. Damaged chunks are quarantined. */
+  /**
+   * Returns the bytes of a chunk, or the reason why it cannot be read. A corrupt chunk is
+   * quarantined.
+   */
   async #readable(digest: Digest): Promise<Uint8Array | string> {
     const read = await readChunk(this.#components.store, digest, this.#options)
     if (read instanceof Uint8Array) this.#bytes += read.length
@@ -481,8 +559,8 @@ class VerifyRun {
   }
 
   /**
-   * Returns the names that users know a root by: the pin's name, else its paths in the cluster,
-   * else its CID.
+   * Returns a function that maps a root to the names that users know it by: the name of its pin if
+   * it has one, otherwise its paths in the cluster, and otherwise its CID.
    */
   async #namesOfRoots(): Promise<(root: KeptRoot) => string[]> {
     const { pathsOf } = this.#components
@@ -498,7 +576,7 @@ class VerifyRun {
     }
   }
 
-  /** Sets `damage.repaired` if it succeeds. */
+  /** Tries to fetch an intact copy of a chunk, and sets `damage.repaired` on success. */
   async #refetch(damage: Damage, roots: readonly KeptRoot[]): Promise<void> {
     const { ref } = damage
     const { refetch, store } = this.#components
@@ -522,10 +600,11 @@ class VerifyRun {
     }
   }
 
-  /** Whether peers outside of the cluster may learn the chunk's CID. */
+  /** Checks whether the chunk's CID may be revealed to peers outside the cluster. */
   async #isPublic({ digest }: Ref, roots: readonly KeptRoot[]): Promise<boolean> {
     if (roots.length > 0) return roots.some((root) => root.isPublic)
-    // A user asked for a content that is not kept here. A get would search for it publicly too.
+    // The user asked for a CID that is not kept on this node. A `get` would also search for it
+    // publicly.
     if (this.#asked !== undefined) return true
     const [isPublic = false] = await this.#components.references.arePublic([digest], {
       ...this.#options,

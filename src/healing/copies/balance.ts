@@ -1,8 +1,9 @@
 /**
- * Chooses extents that move from fuller nodes to emptier ones, for example after a node has joined. Pure.
+ * Pure functions that choose which extents to move from fuller nodes to emptier ones, for example
+ * after a node has joined.
  *
- * Only extents with all their copies move, and only a few at a time. The former holder keeps its copy until the new one
- * has confirmed the extent.
+ * Only fully replicated extents are moved, and only a few at a time. The previous holder keeps its
+ * copy until the new holder has confirmed the extent.
  */
 import {
   CHANGED_EXTENTS_MAX,
@@ -20,20 +21,32 @@ import {
 import { type CopyMember, countedMembers } from './members.js'
 import type { LookInput } from './next-extents.js'
 
-/** Nodes may differ by this share of their space before files move by themselves. */
+/**
+ * Difference in usage between two nodes, as a fraction of their capacity, above which files are
+ * rebalanced automatically.
+ */
 export const TOLERANCE = 0.1
-/** The most bytes and extents that move at the same time. More would delay users' requests. */
+/**
+ * Maximum number of bytes and of extents being moved at one time. Higher limits would slow down
+ * user requests.
+ */
 const MOVING_BYTES_MAX = 256 * 1024 * 1024
 const MOVING_EXTENTS_MAX = 16
-/** Only the emptiest nodes are considered. This limits the work in large clusters. */
+/**
+ * Number of emptiest nodes that are considered as destinations, which bounds the work in large
+ * clusters.
+ */
 const RECEIVERS_MAX = 32
 
-/** How full each node is: the bytes placed on it, as a share of the space that it has for files. */
+/** Tracks the load of each node: the bytes placed on it as a fraction of its capacity for files. */
 export class Loads {
   readonly #members: ReadonlyMap<string, CopyMember>
   readonly #placedBytes = new Map<string, number>()
 
-  /** Free space isn't used, because a node frees what it has sent away only later. */
+  /**
+   * Computes the loads from placements rather than from free space, because a node reclaims the
+   * space of moved data only after a delay.
+   */
   constructor(members: ReadonlyMap<string, CopyMember>, groups: readonly ExtentGroup[]) {
     this.#members = members
     for (const group of groups) {
@@ -44,12 +57,16 @@ export class Loads {
     }
   }
 
-  /** @param moreBytes the load with this much in addition */
+  /**
+   * Returns the load of a node as a fraction of its capacity.
+   * @param moreBytes additional bytes to count as if they were already placed on the node
+   */
   of(peerId: string, moreBytes = 0): number {
     const { capacityBytes = 1 } = this.#members.get(peerId) ?? {}
     return ((this.#placedBytes.get(peerId) ?? 0) + moreBytes) / Math.max(1, capacityBytes)
   }
 
+  /** Updates the loads of both nodes to account for a planned move. */
   move(from: string, to: string, sizeBytes: number): void {
     this.#add(from, -sizeBytes)
     this.#add(to, sizeBytes)
@@ -59,7 +76,10 @@ export class Loads {
     this.#placedBytes.set(peerId, (this.#placedBytes.get(peerId) ?? 0) + bytes)
   }
 
-  /** Bytes that are on nodes above the average, beyond the tolerance. */
+  /**
+   * Returns the total number of bytes by which nodes exceed the average load plus half the
+   * tolerance.
+   */
   unbalancedBytes(tolerance: number): number {
     const open = [...this.#members.values()].filter(({ takes }) => takes)
     const capacity = open.reduce((sum, { capacityBytes }) => sum + capacityBytes, 0)
@@ -74,14 +94,18 @@ export class Loads {
 interface Move {
   from: string
   to: string
-  /** How much fuller the first node is, as a share of its space. 1 more if a zone has too many copies. */
+  /**
+   * Benefit of the move: how much fuller the source is than the destination, as a fraction of
+   * capacity. It is increased by 1 if the move spreads copies that are all in one zone.
+   */
   gain: number
 }
 
 /**
- * The next extents that move, the most useful moves first.
+ * Returns the new placements of the next extents to rebalance, with the most beneficial moves
+ * first.
  *
- * @param tolerance the difference between two nodes up to which nothing moves
+ * @param tolerance the load difference between two nodes up to which nothing is moved
  */
 export function nextMoves(
   { members, index, state }: LookInput,
@@ -141,7 +165,10 @@ function placementOf({ extent, version, holders }: Movable, { from, to }: Move):
   return { extent, version, holders: moved, ...(spares.length > 0 && { spares }) }
 }
 
-/** Moves about this many bytes from one node to others, however full these are. At most as much as moves at a time. */
+/**
+ * Plans moves of about `sizeBytes` from one node to the others, even if they have a higher load.
+ * The total is capped by the limit on concurrent moves.
+ */
 export function movesAwayFrom(
   peerId: string,
   sizeBytes: number,
@@ -169,7 +196,10 @@ export function movesAwayFrom(
   return placements
 }
 
-/** Counts the extents and bytes that new holders must still fetch, also for repairs. Holders that don't answer are left out. */
+/**
+ * Counts the extents and bytes that new holders still have to fetch, including those for repairs.
+ * Holders that are not responding are ignored.
+ */
 export function movingNow(
   groups: readonly ExtentGroup[],
   members: ReadonlyMap<string, CopyMember>,
@@ -186,7 +216,10 @@ export function movingNow(
   }
 }
 
-/** Whether all holders have everything and answer. */
+/**
+ * Checks whether a group of extents is in a steady state: every full-time holder is responding, is
+ * allowed to keep its copy, and has confirmed a complete copy.
+ */
 export function isSettled(
   { holders }: ExtentGroup,
   members: ReadonlyMap<string, CopyMember>,
@@ -196,7 +229,7 @@ export function isSettled(
   if (hasRepeatedNode(holders.flatMap((each) => (isOnSpare(each) ? [] : each.peerId)))) return false
   return holders.every(({ peerId, state, isComplete }) => {
     const { answers, keeps, kind } = members.get(peerId) ?? {}
-    // Extra copies don't count, and stay where they are.
+    // Extra copies on part-time nodes do not count towards redundancy and are not moved.
     if (kind === 'part-time') return true
     return answers && keeps && state === 'confirmed' && isComplete
   })
@@ -207,7 +240,9 @@ interface MoveInput {
   loads: Loads
   sizeBytes: number
   tolerance: number
-  /** Only this node may lose a copy, and to any other one. */
+  /**
+   * If set, only copies on this node are moved, and the destination does not have to be emptier.
+   */
   only?: string
 }
 
@@ -226,11 +261,11 @@ function bestMove(
     if (only !== undefined && from.peerId !== only) continue
     for (const to of receivers) {
       const isSameZone = from.zone === to.zone
-      // The copies must never be in fewer zones than before.
+      // A move must never reduce the number of zones that have a copy.
       if (!isSameZone && inZone(to.zone) >= inZone(from.zone)) continue
       const isSafer = !isSameZone && nodes.length > 1 && inZone(from.zone) === nodes.length
       const difference = loads.of(from.peerId) - loads.of(to.peerId)
-      // Otherwise a large extent could move back and forth.
+      // Without this check, a large extent could move back and forth between two nodes.
       const isEmptier = loads.of(to.peerId, sizeBytes) < loads.of(from.peerId)
       if (only === undefined && !isSafer && !isEmptier) continue
       const gain = difference + (isSafer ? 1 : 0)

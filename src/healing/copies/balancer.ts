@@ -1,4 +1,7 @@
-/** Says how evenly the files are spread over the nodes, and spreads them more evenly at the request of a user. */
+/**
+ * Reports how evenly files are spread across the nodes, and rebalances them when a user asks for
+ * it.
+ */
 import { type AbortOptions, delay, type MonotonicClock } from '../../base/index.js'
 import type { GroupHolder, StateClient } from '../../metadata/index.js'
 import { isSettled, Loads, movesAwayFrom, movingNow, nextMoves, TOLERANCE } from './balance.js'
@@ -13,23 +16,33 @@ export interface BalancerComponents {
 }
 
 export interface BalanceStatus {
-  /** Bytes that nodes are fetching now. */
+  /** Number of bytes that nodes are currently fetching. */
   movingBytes: number
-  /** A rough estimate of what will still move. 0: the files are spread evenly. */
+  /**
+   * Rough estimate of the number of bytes that still have to move. 0 if the files are evenly
+   * spread.
+   */
   leftBytes: number
-  /** Undefined if nothing is left to do, or if the speed is not known yet. */
+  /**
+   * Estimated time until rebalancing finishes. Undefined if there is nothing to move or the
+   * transfer rate is not known yet.
+   */
   secondsLeft: number | undefined
   rateBytesPerSecond: number
-  /** For each node, the share of its space that files of the cluster take. */
+  /** Load of each node: the fraction of its capacity that the cluster's files occupy. */
   nodes: { peerId: string; load: number }[]
 }
 
-/** The difference between nodes that `run` leaves. */
+/** Load difference between nodes, as a fraction of capacity, at which a manual `run` stops. */
 const FINE_TOLERANCE = 0.02
 const LOOK_MS = 1_000
-/** How long `moveBytesFrom` waits for holders that lack files or don't answer. Reports about a disk can be 15 seconds old. */
+/**
+ * Maximum time that `moveBytesFrom` waits for holders that are missing files or not responding. It
+ * allows for disk reports being up to 15 seconds old.
+ */
 const UNSETTLED_MS = 30_000
 
+/** Reports the balance between nodes and moves extents on request. */
 export class Balancer {
   readonly #components: BalancerComponents
 
@@ -37,14 +50,17 @@ export class Balancer {
     this.#components = components
   }
 
-  /** Undefined until all extents were read. */
+  /**
+   * Returns the load of each node and the progress of rebalancing, or undefined while the extent
+   * index is still loading.
+   */
   async status(options: AbortOptions = {}): Promise<BalanceStatus | undefined> {
     return (await this.#look(TOLERANCE, options))?.status
   }
 
   /**
-   * Moves files until the nodes are about equally full, and reports the progress. The moves that have begun when the
-   * caller stops waiting are completed.
+   * Moves files until all nodes are about equally full, and yields the progress. If the caller
+   * aborts, moves that have already started still complete.
    */
   async *run(options: AbortOptions = {}): AsyncGenerator<BalanceStatus> {
     const { metadata } = this.#components
@@ -54,7 +70,7 @@ export class Balancer {
         const { extents, status } = look
         yield status
         if (extents.length === 0 && status.movingBytes === 0) return
-        // The leader may have changed an extent meanwhile. Then the command skips it.
+        // If the leader has changed an extent in the meantime, the command skips that extent.
         if (extents.length > 0) await metadata.execute({ type: 'placeExtents', extents }, options)
       }
       await delay(LOOK_MS, options)
@@ -62,10 +78,11 @@ export class Balancer {
   }
 
   /**
-   * Moves `sizeBytes` of the cluster's files from a node to others. Ends sooner if the others can't take more, and at
-   * once if the extents were not read yet.
+   * Moves `sizeBytes` of the cluster's files from one node to the others. Stops early if the others
+   * cannot take more, and returns immediately if the extent index is still loading.
    *
-   * @returns progress: about once a second, the total bytes that have left the node
+   * @returns a generator that yields, about once a second, the total number of bytes that have left
+   *   the node
    */
   async *moveBytesFrom(
     peerId: string,
@@ -110,7 +127,7 @@ export class Balancer {
     const loads = new Loads(counted, groups)
     const extents = await nextMoves({ members: known, index, state }, { ...options, tolerance })
     const movingBytes = movingNow(groups, counted).sizeBytes
-    // If nothing can move, the files are spread as evenly as their policies allow.
+    // If no move is possible, the files are already spread as evenly as their policies allow.
     const canMove = extents.length > 0 || movingBytes > 0
     const leftBytes = canMove ? Math.round(loads.unbalancedBytes(tolerance)) : 0
     const { bytesPerSecond: rateBytesPerSecond } = rate

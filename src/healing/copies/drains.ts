@@ -1,4 +1,4 @@
-/** Empties nodes: moves all files that the cluster has placed on a node to others. */
+/** Drains nodes, which moves all files that the cluster has placed on a node to other nodes. */
 import { type AbortOptions, DpsError, delay, type MonotonicClock } from '../../base/index.js'
 import {
   type ClusterMembers,
@@ -21,20 +21,27 @@ export interface DrainsComponents {
 export interface DrainProgress {
   peerId: string
   leftBytes: number
-  /** True when the node holds no files of the cluster any more. */
+  /** True once the node no longer holds any of the cluster's files. */
   isEmpty: boolean
-  /** The names of the vaults that are folders of the node. They stay there, with their cold files. */
+  /**
+   * Names of the vaults that are local folders on the node. Draining does not move them or their
+   * cold files.
+   */
   folderVaults?: readonly string[]
-  /** True if the drain had begun before this call. */
+  /** True if the node was already draining before this call. */
   wasDraining?: boolean
 }
 
 const LOOK_MS = 500
-/** `drain` gives up waiting after this time without any progress. */
+/** Time without progress after which `drain` stops waiting and fails. */
 const STUCK_MS = 60_000
-/** The same while other nodes are fetching files. A slow connection needs minutes for one extent. */
+/**
+ * Longer timeout that replaces `STUCK_MS` while other nodes are fetching files, because one extent
+ * can take minutes on a slow connection.
+ */
 const FETCHING_STUCK_MS = 30 * 60_000
 
+/** Starts, monitors and cancels the draining of nodes. */
 export class Drains {
   readonly #components: DrainsComponents
 
@@ -43,14 +50,15 @@ export class Drains {
   }
 
   /**
-   * Moves all files of the cluster from the node and its disk members to others, and ends when the node holds none. The leader continues
-   * even if the caller stops waiting. The node gets no files until `undrain`.
+   * Moves all of the cluster's files off a node and its disk members, and yields the progress until
+   * the node is empty. The leader keeps draining even if the caller stops waiting. The node
+   * receives no new files until `undrain` is called.
    *
-   * @param node a name, or the beginning of a peer id
+   * @param node a node name or a peer id prefix
    * @throws NOT_FOUND if no member matches `node`, INVALID_ARGUMENT if several do
-   * @throws FAILED_PRECONDITION if no other node can take files
-   * @throws RESOURCE_EXHAUSTED if nothing has moved for a while: no other node has room, or the only copies are on a
-   * node that is away
+   * @throws FAILED_PRECONDITION if no other node can accept files
+   * @throws RESOURCE_EXHAUSTED if the drain stalls, because no other node has enough free space or
+   *   the only copies are on an offline node
    */
   async *drain(node: string, options: AbortOptions = {}): AsyncGenerator<DrainProgress> {
     const { clock, members, metadata } = this.#components
@@ -78,7 +86,8 @@ export class Drains {
   }
 
   /**
-   * Lets the node get files again. It keeps the files that it still has.
+   * Cancels a drain, so that the node receives files again. The node keeps the files that it still
+   * has.
    *
    * @throws NOT_FOUND if no member matches `node`, INVALID_ARGUMENT if several do
    */
@@ -98,7 +107,10 @@ export class Drains {
     return { peerId, peerIds, wasDraining: records.every((each) => each.draining) }
   }
 
-  /** @returns `isFetched`: true while other nodes must fetch files that these members hold */
+  /**
+   * Returns the number of bytes still placed on the given members. `isFetched` is true while other
+   * nodes are due to fetch some of them.
+   */
   #leftOn(peerIds: readonly string[]): { leftBytes: number; isFetched: boolean } {
     const groups = this.#components.overview.index?.groups() ?? []
     const left = groups.flatMap((group) =>
@@ -112,7 +124,10 @@ export class Drains {
     }
   }
 
-  /** Reads the newest state, because the overview may be a moment behind. */
+  /**
+   * Checks that the given members hold no extents. Uses a linearizable read, because the overview
+   * may lag slightly.
+   */
   async #isEmpty(peerIds: readonly string[], options: AbortOptions): Promise<boolean> {
     const view = await this.#components.metadata.read(options)
     for (const peerId of peerIds) if (await holdsExtents(view, peerId, options)) return false
@@ -120,7 +135,7 @@ export class Drains {
   }
 }
 
-/** Whether any extent is placed on a member. */
+/** Checks whether any extent is placed on the given member. */
 export async function holdsExtents(
   view: View,
   peerId: string,

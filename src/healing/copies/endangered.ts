@@ -1,4 +1,4 @@
-/** Finds the files that can't be read, and those that the next failure would make unreadable. */
+/** Finds files that are unreadable, and files that one more failure would make unreadable. */
 
 import { type AbortOptions, batches, DpsError } from '../../base/index.js'
 import { cidOfBytes, formatCid } from '../../content/index.js'
@@ -34,45 +34,69 @@ import { explainRebuild, type UnfinishedRebuild } from './summary.js'
 const LOST_PAGE = 1000
 
 export interface EndangeredFile {
-  /** Empty for a pin of the cluster. */
+  /** Path of the file. Empty if the file is a cluster pin, which has no path. */
   path: string
   cid: string
   sizeBytes: number
-  /** The version of the entry, with which exactly this file can be removed. 0 for a pin. */
+  /**
+   * Version of the namespace entry, which allows a conditional delete of exactly this file. 0 for a
+   * pin.
+   */
   version: number
   /**
-   * `lost`: the members together don't have all of it. `unavailable`: it can be read again when members or disks return, or after a repair or a rebuild.
-   * `at-risk`: it can be read, but unlike its policy demands, the failure of one more node may end that.
+   * How badly the file is affected:
+   *
+   * - `lost`: part of the file is not on any member.
+   * - `unavailable`: the file will be readable again when members or disks come back, or after a
+   *   repair or rebuild.
+   * - `at-risk`: the file is readable, but one more node failure could make it unreadable, although
+   *   its policy calls for redundancy.
    */
   state: 'lost' | 'unavailable' | 'at-risk'
-  /** Peer ids of the members that have bytes of it and don't answer. */
+  /** Peer ids of the members that store part of the file and are not responding. */
   away: string[]
-  /** Their names, in the same order. */
+  /** Names of the members in `away`, in the same order. */
   awayNames: string[]
-  /** The vault of a cold file, or of its cold segments. Such a file is lost if no vault has it, and unavailable while its own doesn't deliver it. */
+  /**
+   * Name of the vault that stores the file or its cold segments. A cold file is lost if no vault
+   * has it, and unavailable while its vault fails to deliver it.
+   */
   vault?: string
 }
 
-/** The error for a reader, and the peer ids of the holders for which it need not wait. */
+/**
+ * The error to return for an unreadable file, and the peer ids of the unresponsive holders that a
+ * reader should not wait for.
+ */
 export type UnreadableContent = Pick<EndangeredFile, 'away'> & { error: DpsError }
 
 export interface EndangeredInput {
   view: View
-  /** Also knows who is away while there is no leader. @default view */
+  /**
+   * View of the state that reflects which members are offline even while there is no leader.
+   * @default view
+   */
   observed?: Getter
   members: ReadonlyMap<string, CopyMember>
-  /** Contents that their last holder has reported as lost, although the state says that it has them. */
+  /**
+   * Files that their last holder has reported as lost, even though the replicated state says that
+   * it has them.
+   */
   lost: readonly FileId[]
   rebuild?: UnfinishedRebuild | undefined
-  /** The names of the members with a disk that is damaged or away. While there are any, people are not told that files are lost. */
+  /**
+   * Names of the members that have a damaged or missing disk. While there are any, files are
+   * reported as unavailable rather than lost.
+   */
   withBadDisk?: readonly string[]
 }
 
 /**
- * Lists the files at or below a path, in pages. `/` includes the pins of the cluster. Reads every entry below the path.
- * With a scope, it lists only files in there.
+ * Lists the lost, unavailable and at-risk files at or below a path, in pages. Listing `/` also
+ * includes the cluster's pins. Reads every entry below the path. If a scope is given, only files
+ * within it are listed.
  *
- * @throws NOT_FOUND if the path doesn't exist; INVALID_ARGUMENT unless it begins with a slash
+ * @throws NOT_FOUND if the path doesn't exist, INVALID_ARGUMENT if it doesn't start with a slash
  */
 export async function* endangeredFiles(
   input: EndangeredInput,
@@ -106,7 +130,7 @@ export async function* endangeredFiles(
   }
   for await (const page of KeptFiles.current(view, top.directoryId, options)) {
     const files = page.flatMap(({ names: own, path, fileId, sizeBytes, entry }) => {
-      // Its folder may have been moved meanwhile.
+      // The file's folder may have been moved out of the path during the scan.
       if (names.some((name, at) => name !== own[at])) return []
       const found = judge(fileId, entry.policy!)
       return found === undefined ? [] : { ...found, path, sizeBytes, version: entry.version }
@@ -120,16 +144,19 @@ export async function* endangeredFiles(
   }
 }
 
-/** What a client needs to recognise its own copy of a lost file. */
+/** Identifies a lost file version, so that a client can recognise its own copy of it. */
 export interface LostVersion {
   id: number
-  /** 0 for a past version, and for a file in the trash. */
+  /** Version of the namespace entry. 0 for an earlier version or a file in the trash. */
   version: number
   sizeBytes: number
   sha256?: Uint8Array
 }
 
-/** Lists the lost files and past versions below a path, in pages. Reads every entry of the cluster. */
+/**
+ * Lists the lost files and lost earlier versions below a path, in pages. Reads every entry in the
+ * cluster.
+ */
 export async function* lostVersions(
   input: EndangeredInput,
   path: string,
@@ -144,7 +171,7 @@ export async function* lostVersions(
         const { names, fileId, kind, entry } = file
         const isBelow = top.every((name, at) => name === names[at])
         if (!isBelow || judge(fileId, entry.policy!)?.state !== 'lost') continue
-        // A folder that was moved into the scope doesn't bring its past into view.
+        // Moving a folder into the scope must not reveal its earlier history.
         if (!isInScope(scope, kept.endedPathOf(file) ?? file.path)) continue
         const { id, version, sizeBytes, sha256 } = entry
         yield { id, version: kind === 'file' ? version : 0, sizeBytes, ...(sha256 && { sha256 }) }
@@ -154,16 +181,19 @@ export async function* lostVersions(
   yield* batches(entries(), LOST_PAGE)
 }
 
-/** The error for a reader of a content that is lost or unavailable. Undefined for any other content. */
+/**
+ * Returns the error to report when reading a lost or unavailable file, or undefined if the file is
+ * neither.
+ */
 export function whyUnreadable(
   input: EndangeredInput,
   fileId: FileId,
 ): UnreadableContent | undefined {
   const { view, rebuild, withBadDisk = [] } = input
-  // Readers of slices try other slices.
+  // No error is needed for a slice, because its reader falls back to other slices.
   if (contentOf(view, fileId) === undefined || isSlice(view, fileId)) return undefined
   const found = judgeOf({ ...input, observed: input.view }, policiesOf(view))(fileId, '')
-  // Readers of a cold file always ask the vaults, which may be back.
+  // Reads of a cold file always try the vaults, because they may be reachable again.
   if (found === undefined || found.state === 'at-risk' || found.vault) return undefined
   const { state, away, awayNames } = found
   if (state === 'lost' && withBadDisk.length > 0) {

@@ -1,6 +1,6 @@
 /**
- * Calculates how many nodes may fail before a file can't be read, and when more may fail. Pure. `status`,
- * `stat`, `/health` and `/metrics` all use this function.
+ * Pure functions that compute how many node failures the files can tolerate, and how soon repairs
+ * will raise that number. `status`, `stat`, `/health` and `/metrics` all rely on this computation.
  */
 import { majorityOf } from '../../base/index.js'
 import {
@@ -20,71 +20,114 @@ import { failuresToleratedBy, waitsForRoom } from './plan.js'
 import { explainRebuild, type Outlook, summaryOf, type UnfinishedRebuild } from './summary.js'
 
 export interface FilesHealth {
-  /** The number of nodes that may fail before a file can't be read. -1 if a file can't be read now. */
+  /**
+   * Number of node failures after which every file is still readable. -1 if some file is already
+   * unreadable.
+   */
   failuresTolerated: number
-  /** The same after all missing copies were made for which there is room. */
+  /**
+   * Value that `failuresTolerated` will have once all missing copies that fit in the free space
+   * have been made.
+   */
   failuresToleratedAfterRepair: number
-  /** Whether the files survive the loss of any one machine. Set only if a machine has several members. */
+  /**
+   * Whether the files would survive the loss of any single machine. Set only if some machine runs
+   * several members.
+   */
   survivesMachine?: boolean
-  /** The first line of `status`. It also considers the majority of voters that changes need. */
+  /**
+   * Human-readable summary, shown as the first line of `status`. It also takes into account the
+   * quorum that writes need.
+   */
   summary: string
   extents: number
-  /** Extents with fewer copies than they should have. */
+  /** Number of extents that have fewer copies than their policy requires. */
   underReplicated: number
-  /** Bytes that must still be copied. Copies for which there is no room don't count. */
+  /**
+   * Number of bytes that still have to be copied, excluding copies for which there is not enough
+   * free space.
+   */
   leftBytes: number
-  /** Speed at which copies are made. 0 while it is not known. */
+  /** Measured rate at which copies are being made, or 0 if it is not known yet. */
   rateBytesPerSecond: number
-  /** Undefined if nothing is left to do. Otherwise a rough estimate. */
+  /**
+   * Rough estimate of the time until all copies have been made. Undefined if there is nothing to
+   * copy.
+   */
   secondsLeft: number | undefined
-  /** Whether the other nodes have room for the copies of any lost node. */
+  /**
+   * Whether the remaining nodes would have enough free space to replace the copies of any one lost
+   * node.
+   */
   canHeal: boolean
   /**
-   * Why files can't be read. `away`: members that have them don't answer. `lost`: no member has some of them.
-   * `unrestored`: a rebuild is not finished. `vault`: only cold files are concerned, and none is known to be lost.
+   * Reason why some files are unreadable:
+   *
+   * - `away`: the members that store them are not responding.
+   * - `lost`: some files are not on any member.
+   * - `unrestored`: a rebuild has not finished.
+   * - `vault`: only cold files are affected, and none of them is known to be lost.
    */
   unreadable?: 'away' | 'lost' | 'unrestored' | 'vault'
-  /** What to do about an unfinished rebuild. */
+  /** Hint that tells the user how to complete an unfinished rebuild. */
   rebuildHint?: string
-  /** Set if removed or replaced versions can't be read. They don't count for `failuresTolerated` then. */
+  /**
+   * Set if deleted files or earlier versions are unreadable. They are then excluded from
+   * `failuresTolerated`.
+   */
   isPastUnreadable?: true
 }
 
 export interface HealthInput {
-  /** The extents to consider: all extents of the cluster, or those of one file. */
+  /** The extents to evaluate: either all extents in the cluster, or those of one file. */
   groups: readonly Pick<
     ExtentGroup,
     'holders' | 'needed' | 'extents' | 'sizeBytes' | 'policies' | 'lackingMax'
   >[]
   members: ReadonlyMap<string, CopyMember>
-  /** @default only the built-in policies */
+  /**
+   * Looks up a policy by name.
+   * @default a lookup that knows only the built-in policies
+   */
   policyOf?: PolicyLookup
   rateBytesPerSecond: number
-  /** True if a last holder has reported that it has lost a file. The groups don't show this. */
+  /**
+   * True if the last holder of a file has reported losing it. Such losses are not visible in
+   * `groups`.
+   */
   hasLosses?: boolean
-  /** The same for a removed or replaced file. */
+  /** True if the last holder of a deleted file or an earlier version has reported losing it. */
   hasPastLosses?: boolean
-  /** True if a member has a disk that is damaged or away. */
+  /** True if some member has a damaged or missing disk. */
   hasBadDisk?: boolean
-  /** Those of the groups that contain only removed or replaced files, although their policies don't show it. */
+  /**
+   * The groups that contain only deleted files and earlier versions, even though their policies do
+   * not show this.
+   */
   pastGroups?: ReadonlySet<object>
   rebuild?: UnfinishedRebuild | undefined
 }
 
-/** The speed that is assumed until copies were made. An old disk or a busy network is this slow. */
+/**
+ * Copy rate that is assumed until a real one has been measured. It is typical of an old disk or a
+ * busy network.
+ */
 const SLOW_BYTES_PER_SECOND = 20e6
 
-/** Calculates the health from the complete copies and slices on nodes that answer. */
+/**
+ * Computes the health of the files from the complete copies and slices on the nodes that are
+ * responding.
+ */
 export function filesHealth(input: HealthInput): FilesHealth {
   const { groups, members, policyOf, rateBytesPerSecond, rebuild } = input
   const all = [...members.values()]
   const staying = [...countedMembers(members).values()].filter(({ leaves }) => !leaves)
   const answering = all.filter(({ answers, kind }) => answers && kind === 'full-time').length
-  // Without any node nothing can be read, even if there are no files.
+  // If no node is up, nothing counts as readable, even if there are no files.
   const isEmpty = all.every(({ answers, absence }) => !answers && absence === undefined)
   let failuresTolerated = input.hasLosses || isEmpty ? -1 : Math.max(0, answering - 1)
   const hasDisks = all.some(({ machine }) => machine !== undefined)
-  // An empty drive must not promise more than its first file gets.
+  // An empty drive must not report more redundancy than its first file will get.
   if (hasDisks && policyOf !== undefined && groups.length === 0)
     failuresTolerated = Math.min(
       failuresTolerated,
@@ -97,7 +140,9 @@ export function filesHealth(input: HealthInput): FilesHealth {
   const allBack = new Map(all.map((each) => [each.peerId, { ...each, answers: true }]))
   const health = { extents: 0, underReplicated: 0, leftBytes: 0 }
   let waitMs = 0
-  /** The extents that can't get all their copies, with the number of nodes that each needs. */
+  /**
+   * Extent groups that cannot get all their copies, with the number of nodes that each one needs.
+   */
   const short: { group: Group; nodes: number }[] = []
   let lacksRoom = false
   const weaknesses = new Set<Outlook['weakness']>()
@@ -125,7 +170,7 @@ export function filesHealth(input: HealthInput): FilesHealth {
       waitMs = Math.max(waitMs, members.get(peerId)?.graceLeftMs ?? 0)
     }
   }
-  // A few free bytes promise nothing: all missing copies must fit.
+  // An improvement is promised only if all missing copies fit in the free space.
   const takers = [...countedMembers(members).values()].filter(({ takes }) => takes)
   const roomBytes = takers.reduce((sum, { freeBytes }) => sum + freeBytes, 0)
   if (health.leftBytes > roomBytes) {
@@ -146,17 +191,19 @@ export function filesHealth(input: HealthInput): FilesHealth {
     if (nodes > staying.length) return { needed: group.needed, nodes, has: staying.length }
     return nodes > staying.filter(({ answers }) => answers).length ? 'node' : 'disk'
   }
-  // A summary that counts disks leaves out the spares, which have a sentence of their own.
+  // A summary that counts disks excludes spares, which are described in a separate sentence.
   const joined = all.filter(
     ({ absence, kind }) => absence !== 'joining' && !(hasDisks && kind === 'part-time'),
   )
   const silent = joined.filter(({ answers }) => !answers)
-  // Part-time nodes are often off. That alone matters only if they vote, or have the last copy of a file.
+  // Part-time nodes are often offline. That matters only if they are voters or have the last copy
+  // of a file.
   const matters =
     failuresTolerated < 0 || silent.some(({ kind, votes }) => kind !== 'part-time' || votes)
   const away = matters ? silent : []
   const troubled = away.filter(({ absence }) => absence === 'disk').length
-  // A voter with a troubled disk may still vote, unless that disk has its log. So it is no spare one.
+  // A voter with an unresponsive disk can still vote, unless its log is on that disk. It therefore
+  // counts neither as a spare voter nor as a lost one.
   const spare = voters.filter(({ answers }) => answers).length - majority
   const doubtful = voters.filter(({ absence }) => absence === 'disk').length
   const survivesMachine = hasDisks && groups.every((group) => isOnTwoMachines(group, members))
@@ -197,7 +244,10 @@ export function filesHealth(input: HealthInput): FilesHealth {
   }
 }
 
-/** Adds the cold files, which have no extents, to the health of the others. */
+/**
+ * Merges the health of the cold files, which have no extents, into the health of the files stored
+ * on nodes.
+ */
 export function withColdFiles(onNodes: FilesHealth, cold: ColdHealth): FilesHealth {
   const health: FilesHealth = cold.past > 0 ? { ...onNodes, isPastUnreadable: true } : onNodes
   if (cold.lost + cold.unavailable === 0) return health
@@ -215,7 +265,11 @@ export function withColdFiles(onNodes: FilesHealth, cold: ColdHealth): FilesHeal
   }
 }
 
-/** Like `failuresToleratedBy`, but an extent also counts as readable if no holder has all of it, and each file is on some holder. */
+/**
+ * Returns how many node failures a group of extents can currently tolerate. Unlike
+ * `failuresToleratedBy`, it treats an extent as readable if each of its files is on some holder,
+ * even if no single holder has them all.
+ */
 export function failuresToleratedNow(group: Group, members: HealthInput['members']): number {
   const failuresTolerated = failuresToleratedBy(group, members)
   if (failuresTolerated >= 0 || group.needed > 0) return failuresTolerated
@@ -227,7 +281,10 @@ export function failuresToleratedNow(group: Group, members: HealthInput['members
 
 type Group = HealthInput['groups'][number]
 
-/** Whether an extent stays readable from the full-time members when any one machine fails. */
+/**
+ * Checks whether an extent would stay readable from the full-time members after any single machine
+ * fails.
+ */
 function isOnTwoMachines({ holders, needed }: Group, members: HealthInput['members']): boolean {
   const onMachines = holders.flatMap(({ peerId, state, isComplete, isSpare, slice }) => {
     const { answers, kind, machine = peerId } = members.get(peerId) ?? {}
@@ -237,7 +294,7 @@ function isOnTwoMachines({ holders, needed }: Group, members: HealthInput['membe
   return lossesToDestroy(onMachines, needed) > 1
 }
 
-/** Why an extent has no copy to spare. */
+/** Returns the reason why an extent has no redundancy. */
 function weaknessOf({ policies }: Group, policyOf: HealthInput['policyOf']): Outlook['weakness'] {
   if (copiesWanted(policies, policyOf) === 1) return 'policy'
   return isOnlyPast(policies) ? 'past' : 'copies'
@@ -251,12 +308,18 @@ function sliceCount({ holders, needed }: Group): number {
   return needed === 0 ? 0 : regularHolders(holders).length
 }
 
-/** What each holder stores: all of the extents, or one slice of each. */
+/**
+ * Returns the number of bytes that each holder stores for a group: the whole extents, or one slice
+ * of each.
+ */
 export function bytesPerHolder({ sizeBytes, needed }: Pick<Group, 'sizeBytes' | 'needed'>): number {
   return needed === 0 ? sizeBytes : Math.ceil(sizeBytes / needed)
 }
 
-/** How many failures an extent can tolerate soon: with its holders, and others that have free space. */
+/**
+ * Returns how many failures an extent will tolerate after repair, counting its current holders and
+ * other nodes that have free space.
+ */
 function failuresToleratedLater(group: Group, { members, policyOf }: HealthInput): number {
   let found = 0
   for (const { peerId, answers, keeps, takes, freeBytes } of countedMembers(members).values()) {
@@ -269,7 +332,7 @@ function failuresToleratedLater(group: Group, { members, policyOf }: HealthInput
   }
   if (isWhole(group)) return Math.min(copiesWanted(group.policies, policyOf), found) - 1
   const slices = sliceCount(group)
-  // With too few nodes, some of them get several slices.
+  // If there are fewer nodes than slices, some nodes get several slices.
   const counts = Array.from({ length: Math.min(slices, found) }, (_, node) =>
     Math.ceil((slices - node) / found),
   )
@@ -277,8 +340,9 @@ function failuresToleratedLater(group: Group, { members, policyOf }: HealthInput
 }
 
 /**
- * Returns whether the other nodes have room for the copies of any lost node. If there are only as many nodes
- * as copies, they need no room, because each of them has everything already.
+ * Checks whether the remaining nodes would have enough free space to replace the copies of any one
+ * lost node. If there are only as many nodes as copies, no space is needed, because every node
+ * already has everything.
  */
 function canHeal({ groups, members, policyOf }: HealthInput): boolean {
   const takers = [...countedMembers(members).values()].filter(({ takes }) => takes)

@@ -1,4 +1,8 @@
-/** Finds the files that a stricter policy holds back. Bytes are stored once, as the strictest of their policies says. */
+/**
+ * Finds files that cannot be stored the way their policy specifies because they share data with
+ * something that has a stricter policy. Shared data is stored only once, under the strictest of its
+ * policies.
+ */
 import { isDeepStrictEqual } from 'node:util'
 import type { AbortOptions } from '../../base/index.js'
 import {
@@ -26,7 +30,7 @@ import {
 export interface HeldBack {
   files: number
   sizeBytes: number
-  /** The path of one of them. */
+  /** Path of one of the affected files. */
   example: string
 }
 
@@ -34,21 +38,24 @@ interface File {
   path: string
   fileId: FileId
   sizeBytes: number
-  /** The policy of its entry. The files of a folder get a new policy in the background. */
+  /**
+   * Policy currently recorded in the file's entry. It can lag behind `wanted`, because a folder's
+   * new policy is applied to its files in the background.
+   */
   policy: string
   wanted: string
 }
 
-/** The first of some files that differ only in their paths. */
+/** A group of files that differ only in their paths, represented by the first of them. */
 interface EqualFiles extends File {
   count: number
 }
 
 /**
- * Counts the files at or below a path whose bytes also belong to a past version, another path or a pin with a stricter
- * policy. Reads every entry below the path.
+ * Counts the files at or below a path that share their data with an earlier version, another path
+ * or a pin that has a stricter policy. Reads every entry below the path.
  *
- * @throws NOT_FOUND
+ * @throws NOT_FOUND if the path doesn't exist
  */
 export async function heldBackFiles(
   view: View,
@@ -56,7 +63,7 @@ export async function heldBackFiles(
   options: AbortOptions,
 ): Promise<HeldBack | undefined> {
   const policyOf = policiesOf(view)
-  // Only contents that share something are kept in memory.
+  // To save memory, only files that may share data are tracked.
   const sharing = new Map<string, EqualFiles[]>()
   for await (const file of filesAt(view, path, options)) {
     const content = contentOf(view, file.fileId)
@@ -98,7 +105,10 @@ async function* filesAt(view: View, path: string, options: AbortOptions): AsyncG
   }
 }
 
-/** The policies under which something else keeps the bytes of these files, which all have one content. */
+/**
+ * Returns the policies of everything else that references the data of these files. All the files
+ * must have the same content.
+ */
 function otherPolicies(view: View, files: readonly EqualFiles[]): string[] {
   const { fileId } = files[0]!
   const ofContent = (contentOf(view, fileId)?.policies ?? []).filter(
@@ -106,7 +116,7 @@ function otherPolicies(view: View, files: readonly EqualFiles[]): string[] {
       !isSegmentPolicy(policy) &&
       references > countOf(files.filter((own) => own.policy === policy)),
   )
-  // A file that was changed in place shares most segments with its past versions.
+  // A file that was modified in place shares most of its segments with its earlier versions.
   const ofSegments = (segmentsOf(view, fileId) ?? [])
     .slice(1)
     .flatMap((segment) => contentOf(view, segment.fileId)?.policies ?? [])

@@ -1,4 +1,7 @@
-/** Shows the members of a machine as one node with several disks, which is how people see it. Pure. */
+/**
+ * Pure functions that present all members on one machine as a single node with several disks, which
+ * is how users think of it.
+ */
 import type { ClusterMember, NodeKind } from '../../metadata/index.js'
 
 export interface NodeOverview {
@@ -8,34 +11,49 @@ export interface NodeOverview {
   state: ClusterMember['state'] | 'draining'
   role: ClusterMember['role']
   kind: NodeKind
-  /** Set for a disk member: the peer id of its machine's host, and the folder of its disk. */
+  /**
+   * Peer id of the host of a disk member's machine. Like `diskPath`, the folder of its disk, it is
+   * set only for disk members.
+   */
   machine?: string | undefined
   diskPath?: string | undefined
-  /** These three are undefined until the node has reported. */
+  /**
+   * Total capacity of the node. Like `usedBytes` and `freeBytes`, it is undefined until the node
+   * has sent a report.
+   */
   capacityBytes: number | undefined
   usedBytes: number | undefined
-  /** Bytes that new files may use. */
+  /** Number of bytes available for new files. */
   freeBytes: number | undefined
-  /** Bytes of chunks that the node has sent to others in total. Undefined until it has reported. */
+  /**
+   * Total bytes of chunk data that the node has sent to other nodes. Undefined until it has sent a
+   * report.
+   */
   servedBytes: number | undefined
-  /** Parts of files that the node has proved to have in total. Undefined until it has reported. */
+  /**
+   * Total number of file ranges for which the node has given storage proofs. Undefined until it has
+   * sent a report.
+   */
   provenRanges: number | undefined
-  /** Size of the cluster's files that are placed on the node. */
+  /** Total size of the cluster's files that are placed on the node. */
   placedBytes: number
 }
 
-/** The characters at the end of a disk member's peer id that serve as the id of its disk. */
+/** Number of trailing characters of a disk member's peer id that serve as its disk id. */
 const DISK_ID_CHARS = 12
 
-/** Returns the id of a protected disk. Unlike the id in its marker, it is known while the disk is missing. */
+/**
+ * Derives the id of a protected disk from its member's peer id. Unlike the id in the disk's marker
+ * file, this id is available even while the disk is missing.
+ */
 export function diskIdOfMember(peerId: string): string {
   return peerId.slice(-DISK_ID_CHARS)
 }
 
 /**
- * Replaces each host and its disk members by one entry, with the sums of their space.
+ * Merges each host and its disk members into a single entry, summing their space.
  *
- * @param merge returns the other fields that depend on the disk members
+ * @param merge computes any additional fields that depend on the disk members
  */
 export function asMachines<T extends NodeOverview>(
   members: readonly T[],
@@ -70,7 +88,7 @@ function isWorking({ state }: NodeOverview): boolean {
   return state !== 'offline'
 }
 
-/** Sums a field. Members that have not reported it count as 0. */
+/** Sums a numeric field over all members. A member that has not reported the field counts as 0. */
 export function total<K extends string>(
   members: readonly Partial<Record<K, number | undefined>>[],
   field: K,

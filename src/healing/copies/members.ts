@@ -1,4 +1,4 @@
-/** The properties of members that decide about copies of files. Pure. */
+/** Pure functions that derive the member properties on which copy placement depends. */
 import {
   diskMembersOf,
   failureDomainsOf,
@@ -11,72 +11,101 @@ import {
 
 export interface CopyMember {
   peerId: string
-  /** Its failure domain: see `failureDomainsOf`. */
+  /** Failure domain of the member, as computed by `failureDomainsOf`. */
   zone: string
-  /** The peer id of its machine's host. Set for all members of a machine that has disk members. */
+  /**
+   * Peer id of the host on this member's machine. Set for every member of a machine that has disk
+   * members.
+   */
   machine?: string
-  /** Set for a host that still has files on the disks of its disk members, so that its copies don't count. */
+  /**
+   * Set for a host that still stores files on the same disks as its disk members. Its copies then
+   * do not count towards redundancy.
+   */
   overlaps?: true
-  /** Copies on part-time nodes are extra ones: they never count, and nothing replaces them. */
+  /**
+   * Kind of node. Copies on part-time nodes are extras: they never count towards redundancy and are
+   * not replaced when lost.
+   */
   kind: NodeKind
-  /** True if the member answers the leader, so that others can read its copies. */
+  /**
+   * True if the member is responding to the leader, which means that other members can read its
+   * copies.
+   */
   answers: boolean
-  /** Set if a member that doesn't answer is not offline: it is joining, or it has trouble with a disk. */
+  /**
+   * Reason why a member is not responding although it is not offline: it is still joining, or it
+   * has a disk problem.
+   */
   absence?: 'joining' | 'disk'
   /**
-   * True if copies on the member count. False if the member will be removed, or has been offline for too
-   * long.
+   * True if the member's copies can stay where they are. False if the member is being removed or
+   * has been offline for longer than the grace period.
    */
   keeps: boolean
   /**
-   * True if the member will be removed, is being drained, or is a witness. Its copies can be read until others
-   * have them.
+   * True if the member is being removed or drained, or is a witness. Its copies stay readable until
+   * other members have them.
    */
   leaves: boolean
-  /** True if the member may get new copies, or extra ones if it is a part-time node. */
+  /** True if the member can accept new copies, or extra copies in the case of a part-time node. */
   takes: boolean
-  /** True if the member is a voter. A majority of the voters must confirm each change. */
+  /**
+   * True if the member is a voter. Every change must be acknowledged by a majority of the voters.
+   */
   votes: boolean
   /**
-   * Milliseconds until the copies of an offline member are made again on other nodes. 0 if the member
-   * answers, or if this time has passed.
+   * Milliseconds until the copies of an offline member are re-replicated to other nodes. 0 if the
+   * member is responding or the grace period has expired.
    */
   graceLeftMs: number
-  /** Bytes that new copies may use. */
+  /** Number of bytes available for new copies. */
   freeBytes: number
   capacityBytes: number
-  /** From the same report as `freeBytes`. Undefined until the member has reported. */
+  /**
+   * Number of bytes in use, taken from the same report as `freeBytes`. Undefined until the member
+   * has sent a report.
+   */
   usedBytes?: number | undefined
 }
 
 export interface MemberInput {
-  /** The records of all nodes, including former members. */
+  /** Records of all nodes, including former members. */
   records: readonly NodeRecord[]
-  /** Peer ids. */
+  /** Peer ids of the voting members. */
   voters: ReadonlySet<string>
-  /** The latest report of a member. */
+  /** Returns the latest report from a member, if there is one. */
   reportOf(
     peerId: string,
   ):
     | (Pick<NodeReport, 'freeBytes' | 'capacityBytes' | 'diskTroubleMs'> & { usedBytes?: number })
     | undefined
-  /** The current time, by the clock that set the times in the records. */
+  /** Current time, according to the same clock as the timestamps in the records. */
   nowMs: number
-  /** The copies of a node that is offline for longer are replaced. */
+  /** How long a node may be offline before its copies are re-replicated. */
   graceMs: number
 }
 
-/** Whether a reported disk is away, fails or has a damaged volume. Its chunks count as absent, but may be intact. */
+/**
+ * Checks whether a reported disk is missing, is failing, or has a corrupt volume. The chunks on
+ * such a disk count as absent, although they may be intact.
+ */
 export function needsRepair({ state }: { state: string }): boolean {
   return state === 'failing' || state === 'missing'
 }
 
-/** The members on which copies count. */
+/**
+ * Returns the members whose copies count towards redundancy, which is all except the part-time
+ * nodes.
+ */
 export function countedMembers(members: ReadonlyMap<string, CopyMember>): Map<string, CopyMember> {
   return new Map([...members].filter(([, { kind }]) => kind !== 'part-time'))
 }
 
-/** The members by peer id, without former ones. */
+/**
+ * Builds a {@link CopyMember} for every current member, keyed by peer id. Removed members are
+ * omitted.
+ */
 export function copyMembers(input: MemberInput): Map<string, CopyMember> {
   const { records, voters, reportOf, nowMs, graceMs } = input
   const members = new Map<string, CopyMember>()

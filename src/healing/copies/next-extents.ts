@@ -1,4 +1,6 @@
-/** Chooses the extents that get other holders next, the most endangered ones first. Pure. */
+/**
+ * Pure function that chooses which extents get new holders next, starting with those most at risk.
+ */
 import {
   CHANGED_EXTENTS_MAX,
   codeWanted,
@@ -22,7 +24,7 @@ import { spareSlices, spareTakers } from './spare-plan.js'
 
 type ExtentLike = Pick<ExtentGroup, 'holders' | 'needed' | 'policies' | 'sizeBytes'>
 
-/** The feature level from which spares get slices. */
+/** Minimum feature level at which spares can hold erasure-coded slices. */
 const SPARE_SLICES_LEVEL = 2
 
 export interface LookInput {
@@ -31,7 +33,10 @@ export interface LookInput {
   state: Getter
 }
 
-/** @returns the extents for one command */
+/**
+ * Returns the next batch of placement changes, limited to what fits in one command. Extents that
+ * tolerate the fewest failures come first.
+ */
 export function nextPlacements({ members, index, state }: LookInput): ExtentPlacement[] {
   const groups = index.groups()
   const counted = countedMembers(members)
@@ -52,7 +57,7 @@ export function nextPlacements({ members, index, state }: LookInput): ExtentPlac
     key: number,
   ): Pick<ExtentPlacement, 'holders' | 'spares'> | undefined => {
     const takers = allTakers.filter(({ roomBytes }) => roomBytes >= sizeBytes)
-    // While the spare that is being filled is busy, the next one must not take its extents.
+    // While the spare that is being filled is busy, its extents must not go to the next spare.
     const busy = takers.filter(({ peerId }) => extras.isFull(peerId))
     const open = takers.filter(
       (each) => !busy.includes(each) && (each.takesAll || busy.length === 0),
@@ -63,9 +68,10 @@ export function nextPlacements({ members, index, state }: LookInput): ExtentPlac
         members,
         copies,
         takers: open,
-        // Calculated only for an extent that lacks a holder.
+        // A getter, so that the layout is computed only for extents that need another holder.
         get layout() {
-          // If whole copies filled the disks, no extent could be erasure coded any more.
+          // Headroom is kept because no extent could be erasure-coded once full copies had filled
+          // the disks.
           const awaitsCode = codeWanted(policies, policyOf) !== undefined
           return receiversOf({ shards: copies, needed: 1 }, awaitsCode).layout
         },

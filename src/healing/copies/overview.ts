@@ -1,6 +1,6 @@
 /**
- * Keeps an index of all extents up to date with this node's replica. A large index is saved now and then, so that a
- * start reads only the extents that have changed since.
+ * Keeps an in-memory index of all extents in sync with this node's replica. A large index is saved
+ * periodically, so that startup only has to read the extents that have changed since.
  */
 
 import {
@@ -32,36 +32,58 @@ export interface ExtentOverviewComponents extends WorkerComponents {
 
 const KEY = 'extents'
 const READ_KEY = 'extents-read'
-/** A restored index is checked when the start is long over. */
+/**
+ * Minimum delay before an index restored from disk is rebuilt as a check, so that the work does not
+ * slow down startup.
+ */
 const CHECK_FIRST_MS = 10 * 60_000
-/** Reading so few extents takes no longer than reading a saved index. */
+/**
+ * An index with up to this many extents is not saved, because reading the extents is as fast as
+ * loading a saved index.
+ */
 const UNSAVED_EXTENTS_MAX = 256
-/** The index is saved after one page of the ledger's changes for so many of its bytes, so each change costs the same. */
+/**
+ * Bytes of index per page of ledger changes between two saves. A larger index is saved less often,
+ * which keeps the amortized cost per change constant.
+ */
 const BYTES_PER_PAGE = 32 * 1024
-/** Limits for the pages between two saves. The state has 2,048. */
+/**
+ * Lower and upper bounds on the number of ledger pages between two saves. The state retains 2,048
+ * pages.
+ */
 const PAGES_MIN = 8
 const PAGES_MAX = 1024
-/** Changes that come together are saved together. */
+/** Delay before saving, so that a burst of changes results in one write. */
 const SAVE_DELAY_MS = 2_000
 
+/**
+ * Service that maintains the in-memory index of all extents and measures how fast they are being
+ * copied.
+ */
 export class ExtentOverview extends WorkerPart implements Part {
   readonly serviceId = 'extent-overview'
   readonly #components: ExtentOverviewComponents
   protected readonly worker: PacedWorker
   #index: ExtentIndex | undefined
-  /** The next index, while it is read. It follows the state too. */
+  /** The replacement index while it is being loaded. It also receives state updates. */
   #loading: ExtentIndex | undefined
-  /** The number of times that another state has replaced the followed one. */
+  /**
+   * Number of times that the whole state has been replaced, which is used to discard a load that
+   * has become stale.
+   */
   #replacements = 0
-  /** Ends with the latest change of an extent that was followed. */
+  /** Ledger page that ends with the latest extent change applied to the index. */
   #followed: LedgerPage | undefined
-  /** The date at which the index was made from all extents, also by an earlier process. */
+  /**
+   * Wall-clock time at which the index was last built from all extents, possibly by an earlier
+   * process.
+   */
   #readAtMs = 0
-  /** The monotonic time at which that is done again. */
+  /** Monotonic time at which the index is next rebuilt from all extents. */
   #checkAtMs = 0
-  /** The page of the ledger's changes from which on the index is saved again. */
+  /** Number of the ledger page at which the index is next saved. */
   #saveAtPage = 0
-  /** Speed at which the members copy extents. */
+  /** Measures the rate at which members copy extents. */
   readonly rate: CopyRate
 
   constructor(components: ExtentOverviewComponents) {
@@ -85,7 +107,7 @@ export class ExtentOverview extends WorkerPart implements Part {
     })
   }
 
-  /** Undefined until all extents are known. */
+  /** The extent index, or undefined until all extents have been loaded. */
   get index():
     | Pick<ExtentIndex, 'groups' | 'extentsIn' | 'extentsLargerThan' | 'policies'>
     | undefined {
@@ -107,13 +129,16 @@ export class ExtentOverview extends WorkerPart implements Part {
     const { table, clock } = this.#components
     if (this.#index === undefined)
       await this.#load(await table.get(KEY).catch(() => undefined), options)
-    // A daily check, so that no mistake is saved for ever.
+    // The index is rebuilt daily, so that an error in it cannot persist forever.
     else if (clock.monotonicMs() >= this.#checkAtMs) await this.#load(undefined, options)
     await this.#saveIfDue()
     return Math.max(1, Math.ceil(this.#checkAtMs - clock.monotonicMs()))
   }
 
-  /** Without a saved index that fits, it reads all extents. That takes a few seconds for each million. */
+  /**
+   * Loads the index from its saved form. If there is no usable saved index, it reads all extents,
+   * which takes a few seconds per million.
+   */
   async #load(saved: Uint8Array | undefined, options: AbortOptions): Promise<void> {
     const { metadata, clock, table } = this.#components
     const savedAt = saved && (await table.get(READ_KEY).catch(() => undefined))
@@ -130,7 +155,7 @@ export class ExtentOverview extends WorkerPart implements Part {
     this.#followed = followed
     this.#readAtMs = restored ? Number(Buffer.from(savedAt ?? '').toString()) || 0 : clock.now()
     const ageMs = clock.now() - this.#readAtMs
-    // A date in the future means that one of the two clocks was wrong.
+    // A timestamp in the future means that the clock is wrong now or was wrong then.
     const leftMs = Math.max(CHECK_FIRST_MS, ageMs < 0 ? 0 : DAY_MS - ageMs)
     this.#checkAtMs = clock.monotonicMs() + (restored ? leftMs : untilMultipleOf(DAY_MS, clock))
     this.#saveAtPage = restored ? followed.number + 1 : 0
@@ -143,7 +168,7 @@ export class ExtentOverview extends WorkerPart implements Part {
     this.#saveAtPage = followed.number + pages
     const count = index.groups().reduce((sum, { extents }) => sum + extents, 0)
     if (count <= UNSAVED_EXTENTS_MAX) return
-    // If this fails, the next start only has more to read.
+    // A failure is harmless: the next startup just has more to read.
     const { table } = this.#components
     await table
       .put(KEY, index.toBytes(followed))

@@ -1,6 +1,7 @@
 /**
- * Tells which groups of extents contain only removed or replaced files. The policies of an extent don't show this, so
- * its contents are read, in the background. Meant for the few groups that can't be read.
+ * Determines which groups of extents contain only deleted files and earlier versions. An extent's
+ * policies do not show this, so its content records are read in the background. This is intended
+ * only for the few groups that are unreadable.
  */
 import {
   contentKey,
@@ -20,17 +21,24 @@ export interface PastGroupsComponents {
   overview: Pick<ExtentOverview, 'index'>
 }
 
-/** A group with more extents and contents counts as current. This limits the memory. */
+/**
+ * Maximum number of extent and content records tracked per group, which bounds memory use. A larger
+ * group is assumed to contain current files.
+ */
 const WATCHED_MAX = 200_000
 
 interface Finding {
   isOnlyPast: boolean
-  /** The number of extents that the group had. */
+  /** Number of extents in the group when it was examined. */
   extents: number
-  /** The records on which the finding depends. */
+  /** Keys of the records that the result depends on. A change to any of them invalidates it. */
   keys: Set<KeyText>
 }
 
+/**
+ * Caches which groups of extents contain no current files, and invalidates the results when the
+ * state changes.
+ */
 export class PastGroups {
   readonly #components: PastGroupsComponents
   readonly #findings = new Map<ExtentGroup, Finding>()
@@ -45,7 +53,10 @@ export class PastGroups {
     })
   }
 
-  /** Returns those of the groups that are known to have no current file, and begins to read the unknown ones. */
+  /**
+   * Returns the given groups that are known to contain no current files, and starts examining the
+   * unknown ones in the background.
+   */
   among(groups: readonly ExtentGroup[]): Set<ExtentGroup> {
     const asked = new Set(groups)
     for (const [group, { extents }] of this.#findings) {
@@ -55,7 +66,7 @@ export class PastGroups {
       if (this.#findings.has(group)) continue
       const finding: Finding = { isOnlyPast: false, extents: group.extents, keys: new Set() }
       this.#findings.set(group, finding)
-      // The next call tries again.
+      // After a failure, the next call retries.
       this.#read(group, finding).catch(() => this.#findings.delete(group))
     }
     return new Set(groups.filter((group) => this.#findings.get(group)?.isOnlyPast))

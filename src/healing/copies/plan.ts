@@ -1,8 +1,9 @@
 /**
- * Decides which nodes should hold an extent. Pure.
+ * Pure functions that decide which nodes should hold an extent.
  *
- * A holder is only replaced when another node can take its place. Copies that exist are preferred to new
- * ones, so a node that returns keeps its copies, unless other nodes are fetching them already.
+ * A holder is replaced only if another node can take its place. Existing copies are preferred to
+ * new ones, so a node that comes back online keeps its copies unless other nodes are already
+ * fetching them.
  */
 import {
   type ExtentGroup,
@@ -15,13 +16,16 @@ import { countedMembers } from './members.js'
 import { type SparesInput, spareCopies } from './spare-plan.js'
 
 export interface CopiesInput extends SparesInput {
-  /** The members that can take a copy now. Undefined if there are none. */
+  /** Layout of the members that can currently accept a copy, or undefined if there are none. */
   readonly layout: Layout | undefined
-  /** The wanted number of copies. */
+  /** Desired number of copies. */
   copies: number
 }
 
-/** The number of nodes that may fail before an extent can't be read. -1 if it can't be read now. */
+/**
+ * Returns the number of node failures after which an extent is still readable, or -1 if it is
+ * already unreadable.
+ */
 export function failuresToleratedBy(
   { holders, needed }: Pick<ExtentGroup, 'holders' | 'needed'>,
   members: CopiesInput['members'],
@@ -32,7 +36,8 @@ export function failuresToleratedBy(
     return !isSpare && !overlaps && (needed > 0 || kind !== 'part-time')
   }
   const counted = lossesToDestroy(readable.filter(counts), needed)
-  // An extra copy doesn't count, but while it answers the extent can be read.
+  // An extra copy adds no fault tolerance, but it keeps the extent readable while its node is
+  // responding.
   return (counted || Math.min(1, lossesToDestroy(readable, needed))) - 1
 }
 
@@ -44,10 +49,10 @@ function isReadable(
 }
 
 /**
- * The nodes that should hold an extent from now on.
+ * Computes the new set of holders for a replicated extent.
  *
- * @param key a number that decides among equally good nodes, for example the extent's own
- * @returns undefined if no change is needed or possible now
+ * @param key breaks ties between equally good nodes, for example the extent's number
+ * @returns the peer ids, or undefined if no change is currently needed or possible
  */
 export function betterHolders(
   holders: readonly GroupHolder[],
@@ -55,7 +60,7 @@ export function betterHolders(
   key: number,
 ): string[] | undefined {
   const { members, copies } = input
-  // No node could send the bytes to a new holder.
+  // The extent is unreadable, so no node could send the data to a new holder.
   if (failuresToleratedBy({ holders, needed: 0 }, members) < 0) return undefined
   const all = holders.filter(({ peerId }) => members.has(peerId))
   const isExtra = ({ peerId }: GroupHolder) => members.get(peerId)!.kind === 'part-time'
@@ -64,13 +69,14 @@ export function betterHolders(
   const waiting = keeping.filter((each) => waitsForRoom(each, members))
   const able = keeping.filter((each) => !waiting.includes(each))
   const placed = able.filter(({ state }) => state !== 'leaving')
-  // A move goes on while it can. Otherwise each look would take back what the balancer has begun.
+  // A move in progress continues for as long as it can. Otherwise every planning round would undo
+  // what the balancer has started.
   const goesOn = placed.length >= copies && placed.every((each) => isWell(each, members))
   const staying = (goesOn ? placed : able).sort(
     (a, b) => preference(b, members) - preference(a, members),
   )
   const isSafe = staying.slice(0, copies).every((each) => isReadable(each, members))
-  // Further copies are only released when all others can be read.
+  // Surplus copies are released only when all the remaining ones are readable.
   const hasBytes = ({ state }: GroupHolder) => state !== 'pending'
   const kept = staying.filter((each, i) => i < copies || (!isSafe && hasBytes(each)))
   const places = kept.map(({ peerId: node }) => ({
@@ -84,9 +90,9 @@ export function betterHolders(
   const next = [...chosen, ...waiting.slice(0, Math.max(0, copies - chosen.length))]
   const wanted = [...next]
   const others = known.filter((each) => !staying.includes(each) && hasBytes(each))
-  // Copies on silent nodes may be lost, so none that can be read is released for them.
+  // Copies on unresponsive nodes may be lost, so a readable copy is never released in their favour.
   const allAnswer = next.every(({ peerId }) => members.get(peerId)!.answers)
-  // A leaving node must keep its copy only while other nodes can still get one.
+  // A leaving node has to keep its copy only as long as another node could still receive one.
   const possible = [...countedMembers(members).values()].filter(({ leaves }) => !leaves).length
   for (const other of others) {
     const { leaves } = members.get(other.peerId)!
@@ -99,14 +105,17 @@ export function betterHolders(
   return isSame ? undefined : peerIds
 }
 
-/** Whether the holder has the bytes, or can fetch them. */
+/** Checks whether a holder has a readable copy or is able to fetch one. */
 function isWell(holder: GroupHolder, members: CopiesInput['members']): boolean {
   return holder.state === 'pending'
     ? members.get(holder.peerId)!.answers
     : isReadable(holder, members)
 }
 
-/** Whether the node is full and doesn't have the bytes yet. Another one takes its place if it has room. */
+/**
+ * Checks whether a holder cannot fetch its copy because it is full. Such a holder is replaced if
+ * another node has free space.
+ */
 export function waitsForRoom(
   { peerId, state }: GroupHolder,
   members: CopiesInput['members'],
@@ -115,16 +124,17 @@ export function waitsForRoom(
 }
 
 export interface SlicesInput extends Pick<CopiesInput, 'members' | 'layout'> {
-  /** The number of slices from which the extent can be read. */
+  /** Number of slices needed to read the extent. */
   needed: number
 }
 
 /**
- * The nodes that should hold the slices of an erasure coded extent from now on, in the order of the slices. Each slice
- * gets a node of its own as soon as there is one. Until then it keeps its holder, also one that is no member any more.
+ * Computes the new holders for the slices of an erasure-coded extent, in slice order. Each slice
+ * gets its own node as soon as one is available. Until then it keeps its current holder, even if
+ * that node is no longer a member.
  *
- * @param slices the nodes that hold them now, or must get them
- * @returns undefined if no change is needed or possible now
+ * @param slices the current holders, including pending ones
+ * @returns the peer ids, or undefined if no change is currently needed or possible
  */
 export function betterSliceHolders(
   slices: readonly GroupHolder[],
@@ -149,7 +159,7 @@ export function betterSliceHolders(
   const oneEach = { ...layout, limits: { ...layout.limits, perDisk: 1, perNode: 1 } }
   const added = placeMore(oneEach, places, key).map(({ node }) => node)
   const free = added.filter((peerId) => !peerIds.includes(peerId))
-  // If there are too few free nodes, a slice that is lost needs one more than a slice on a node that is leaving.
+  // If there are too few free nodes, a lost slice takes priority over a slice on a leaving node.
   const homeless = slices
     .filter((each) => !isStaying(each))
     .sort((a, b) => Number(isReadable(a, members)) - Number(isReadable(b, members)))
@@ -163,11 +173,13 @@ export function betterSliceHolders(
 }
 
 /**
- * Gives lost slices to nodes that have one already, if more nodes may fail then. For example, four nodes with the six
- * slices of 4+2 survive the loss of any one of them.
+ * Assigns lost slices to nodes that already hold a slice, provided that this improves fault
+ * tolerance. For example, four nodes that share the six slices of a 4+2 code survive the loss of
+ * any one node.
  *
  * @param peerIds the holder of each slice
- * @param lost the numbers of the slices that have lost their holder, and for which no other node is free
+ * @param lost the indexes of the slices that have lost their holder and for which no other node is
+ *   free
  */
 function sharingNodes(
   peerIds: readonly string[],
@@ -177,7 +189,8 @@ function sharingNodes(
   const open = [...countedMembers(members).values()].filter(
     ({ takes, freeBytes }) => takes && freeBytes > 0,
   )
-  // This node is only busy with other extents now.
+  // A node without a slice exists and is just busy with other extents, so it is better to wait for
+  // it.
   if (open.some(({ peerId }) => !peerIds.includes(peerId))) return undefined
   const counts = new Map<string, number>()
   for (const [slice, peerId] of peerIds.entries()) {

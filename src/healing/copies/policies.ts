@@ -1,4 +1,7 @@
-/** Lists the policies of the cluster, creates and removes them, and says how much the nodes can store with each one. */
+/**
+ * Lists, creates and removes the cluster's storage policies, and reports how much data the nodes
+ * can store under each one.
+ */
 
 import { type AbortOptions, DpsError, humanBytes, plural, shellWord } from '../../base/index.js'
 import { cidOfBytes, formatCid } from '../../content/index.js'
@@ -43,27 +46,40 @@ export interface PoliciesComponents {
 
 export interface PolicyInfo extends Policy {
   name: string
-  /** A built-in policy can't be removed. */
+  /** True for a built-in policy, which cannot be removed. */
   isBuiltIn: boolean
-  /** The number of files and folders with this policy. 0 for a built-in one, which isn't counted. */
+  /**
+   * Number of files and folders that use this policy. Always 0 for built-in policies, whose use is
+   * not counted.
+   */
   files: number
-  /** The nodes that can take files now. */
+  /** Number of nodes that can currently accept files. */
   nodes: number
-  /** The size of the files for which the nodes still have room with this policy. */
+  /** Total size of the additional files that the nodes can store under this policy. */
   usableBytes: number
-  /** Whether more fits now, because files with this policy move to the overflow vault. How much more is not known. */
+  /**
+   * Whether more than `usableBytes` currently fits, because files with this policy move to the
+   * overflow vault. The additional amount is unknown.
+   */
   overflows: boolean
 }
 
-/** Shown besides the policies that have records, because any number of copies and many erasure codes are possible. */
+/**
+ * Built-in policies that are listed alongside the stored ones. They are only examples, because any
+ * number of copies and many erasure codes are valid.
+ */
 const EXAMPLES = ['default', 'public', '2-copies', '5-copies', '2+1', '4+2', '8+3']
 function gigabytes(bytes: number): string {
   return (bytes / 1e9).toFixed(1)
 }
 
-/** The number of paths that an error names. */
+/** Maximum number of paths listed in an error message. */
 const PATHS_MAX = 3
 
+/**
+ * Manages the cluster's storage policies, and checks that the nodes can satisfy a policy before it
+ * is set or applied.
+ */
 export class Policies {
   readonly #components: PoliciesComponents
 
@@ -71,7 +87,7 @@ export class Policies {
     this.#components = components
   }
 
-  /** The policies that have a record, and examples of the built-in ones. */
+  /** Lists all stored policies, plus examples of the built-in ones. */
   async list(options: AbortOptions = {}): Promise<PolicyInfo[]> {
     const view = await this.#components.metadata.read(options)
     const stored = await storedPolicies(view, options)
@@ -79,7 +95,10 @@ export class Policies {
     return [...names].map((name) => this.#infoOf(view, name, policyNamed(view, name)!))
   }
 
-  /** @throws NOT_FOUND if there is no such policy */
+  /**
+   * Returns a policy along with its usage and the capacity available under it.
+   * @throws NOT_FOUND if there is no such policy
+   */
   async show(name: string, options: AbortOptions = {}): Promise<PolicyInfo> {
     const view = await this.#components.metadata.read(options)
     const policy = policyNamed(view, name)
@@ -88,11 +107,12 @@ export class Policies {
   }
 
   /**
-   * Creates or changes a policy.
+   * Creates or updates a policy.
    *
-   * @throws INVALID_ARGUMENT if `checkPolicy` refuses it, NOT_FOUND if its vault doesn't exist
-   * @throws FAILED_PRECONDITION if there are too few nodes or zones for it, or if its vault is only for some folders
-   * @throws RESOURCE_EXHAUSTED if it keeps more files local than the nodes can ever have
+   * @throws INVALID_ARGUMENT if `checkPolicy` rejects it, NOT_FOUND if its vault doesn't exist
+   * @throws FAILED_PRECONDITION if there are too few nodes or zones for it, or if its vault covers
+   *   only some folders
+   * @throws RESOURCE_EXHAUSTED if it would keep more files local than the nodes can ever hold
    */
   async set(name: string, policy: Policy, options: AbortOptions = {}): Promise<PolicyInfo> {
     const { metadata } = this.#components
@@ -114,8 +134,9 @@ export class Policies {
   }
 
   /**
-   * The size of the files that fit with a policy if the nodes free their garbage and cache, and keep only `staying`.
-   * A node's reserve doesn't count as room.
+   * Returns the total size of the files that would fit under a policy if the nodes dropped
+   * everything except `staying`, including their garbage and cache. A node's reserved space does
+   * not count as available.
    */
   roomFor(policy: Policy, staying: readonly PlacedBytes[] = []): number {
     const shares = staying.flatMap(sharesOf)
@@ -151,12 +172,14 @@ export class Policies {
   }
 
   /**
-   * Sets the policy of a file, or of a folder and everything below it that has no policy of its own. The copies change
-   * in the background.
+   * Sets the policy of a file, or of a folder and everything below it that has no policy of its
+   * own. The copies are adjusted in the background.
    *
-   * @param name with `default`, the file or folder has the policy of the folder above it
-   * @returns the policy that it has now
-   * @throws FAILED_PRECONDITION if there are too few nodes, RESOURCE_EXHAUSTED if there is no room for the copies
+   * @param name the policy. `default` makes the file or folder inherit the policy of its parent
+   *   folder.
+   * @returns the policy that is now in effect
+   * @throws FAILED_PRECONDITION if there are too few nodes, RESOURCE_EXHAUSTED if there is not
+   *   enough free space for the copies
    */
   async apply(
     path: string,
@@ -168,7 +191,7 @@ export class Policies {
     const view = await metadata.read(options)
     if (name !== DEFAULT_POLICY) {
       const policy = await this.show(name, options)
-      // Like `default`, it has one copy on each node while there are too few.
+      // Like `default`, `public` stores one copy per node while there are too few nodes.
       if (name !== 'public') this.#checkNodes(policy)
       this.#checkRoom(view, place, policy)
     }
@@ -176,12 +199,18 @@ export class Policies {
     return this.show(policyAt(await metadata.read(options), place).policy, options)
   }
 
-  /** The files at or below a path that can't be stored as their policy says. Undefined if there are none. */
+  /**
+   * Counts the files at or below a path that cannot be stored as their policy specifies. Returns
+   * undefined if there are none.
+   */
   async heldBack(path: string, options: AbortOptions = {}): Promise<HeldBack | undefined> {
     return heldBackFiles(await this.#components.metadata.read(options), path, options)
   }
 
-  /** Compares the space that the files need in addition with the free space. An overflow makes room for them. */
+  /**
+   * Checks that the additional space which the files need under the new policy is available. With
+   * an overflow vault, only files that must stay on the nodes have to fit.
+   */
   #checkRoom(view: View, place: Place, policy: PolicyInfo): void {
     const { needed, shards, usableBytes: usable } = policy
     const now = policiesOf(view)(policyAt(view, place).policy)
@@ -202,7 +231,10 @@ export class Policies {
     )
   }
 
-  /** @throws FAILED_PRECONDITION if files have the policy. The error names some of their paths */
+  /**
+   * Removes a policy that is no longer in use.
+   * @throws FAILED_PRECONDITION if files still use the policy. The error lists some of their paths.
+   */
   async remove(name: string, options: AbortOptions = {}): Promise<void> {
     const { metadata } = this.#components
     const view = await metadata.read(options)
@@ -236,9 +268,10 @@ export class Policies {
   }
 
   /**
-   * How many more bytes of files the cluster can store with the default policy if a node gets more space.
+   * Returns how many more bytes of files the cluster could store under the default policy if a node
+   * gained `freeBytes` of space.
    *
-   * @param peerId empty for a node that would join
+   * @param peerId the node, or an empty string for a new node that would join
    */
   async additionalBytes(
     peerId: string,
@@ -255,7 +288,10 @@ export class Policies {
     return Math.max(0, usableBytes(after, policy) - usableBytes(disks, policy))
   }
 
-  /** How many bytes this node adds to what the cluster can still store with the default policy. */
+  /**
+   * Returns how many bytes the given node contributes to the cluster's remaining capacity under the
+   * default policy.
+   */
   async bytesBecauseOf(peerId: string, options: AbortOptions = {}): Promise<number> {
     const policy = await this.show(DEFAULT_POLICY, options)
     const others = this.#disks().filter(({ node }) => node !== peerId)
@@ -291,7 +327,7 @@ function tooLargeToKeep(roomBytes: number): DpsError {
   })
 }
 
-/** The nodes that can take files, each as one disk. */
+/** Returns the nodes that can accept files, each modelled as a single disk. */
 export function disksOf(members: ReadonlyMap<string, CopyMember>): Disk[] {
   const open = [...countedMembers(members).values()].filter(({ takes }) => takes)
   return open.map(({ peerId, ...disk }) => ({ ...disk, id: peerId, node: peerId }))

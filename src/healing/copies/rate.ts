@@ -1,14 +1,18 @@
-/** Measures the speed at which copies are made, as an average over the last minute of work. */
+/** Measures the rate at which copies are made, averaged over the last minute of activity. */
 import type { MonotonicClock } from '../../base/index.js'
 
-/** After a pause of this length, the measurement starts again. */
+/** Idle time after which the measurement restarts. */
 const PAUSE_MS = 10_000
 const AVERAGE_MS = 60_000
-/** The average is reported only after this time, because a shorter one is not reliable. */
+/** Minimum measuring time before a rate is reported, because shorter samples are unreliable. */
 const ENOUGH_MS = 2_000
-/** A few small files say how little there was to copy, not how fast it goes. */
+/**
+ * Minimum number of bytes before a rate is reported. A few small files only show how little there
+ * was to copy, not how fast copying is.
+ */
 const ENOUGH_BYTES = 1024 * 1024
 
+/** Computes a moving average of the copy throughput, ignoring idle periods. */
 export class CopyRate {
   readonly #clock: MonotonicClock
   #startMs = 0
@@ -20,15 +24,16 @@ export class CopyRate {
     this.#clock = clock
   }
 
-  /** 0 while it is not known. */
+  /** The measured rate, or 0 if it is not known yet. */
   get bytesPerSecond(): number {
     return this.#bytesPerSecond
   }
 
+  /** Records that `bytes` have just finished copying, and updates the average. */
   add(bytes: number): void {
     const nowMs = this.#clock.monotonicMs()
     if (nowMs - this.#lastMs > PAUSE_MS) {
-      // These bytes don't count, because the start of their transfer is not known.
+      // These bytes are not counted, because it is unknown when their transfer started.
       this.#startMs = nowMs
       this.#bytes = 0
     } else {

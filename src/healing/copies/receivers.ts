@@ -1,15 +1,19 @@
-/** The members that can take new copies now. */
+/** Tracks which members can currently accept new copies. */
 import type { ExtentGroup } from '../../metadata/index.js'
 import { type Disk, type Layout, layoutOf, type Scheme } from '../../placement/index.js'
 import type { CopyMember } from './members.js'
 
 /**
- * Limits the bytes that one node has to fetch at the same time. Without the limit, a slow node would delay
- * extents that other nodes could fetch, and the loss of a node would make much planning useless.
+ * Maximum number of bytes that one node may have pending at a time. Without this limit, a slow node
+ * would delay extents that other nodes could fetch, and losing a node would invalidate a lot of
+ * planned work.
  */
 const PENDING_BYTES_MAX = 512 * 1024 * 1024
 const PENDING_EXTENTS_MAX = 256
-/** The free space in which a node can still write slices: this much, or this share of a smaller node. */
+/**
+ * Free space that a node keeps for writing slices. It is the smaller of this many bytes and
+ * `HEADROOM_SHARE` of the node's capacity.
+ */
 const HEADROOM_BYTES = 2 ** 30
 const HEADROOM_SHARE = 0.1
 
@@ -18,15 +22,23 @@ interface Pending {
   sizeBytes: number
 }
 
+/**
+ * Tracks how much each member still has to fetch during a planning round, and builds a layout of
+ * the members that can accept more.
+ */
 export class Receivers {
   readonly #members: ReadonlyMap<string, CopyMember>
   readonly #scheme: Scheme
   readonly #keepsHeadroom: boolean
   readonly #pending = new Map<string, Pending>()
-  /** `null` if it must be calculated again. */
+  /** Cached layout, or `null` if it has to be recomputed. */
   #layout: Layout | undefined | null = null
 
-  /** @param options.keepsHeadroom leaves some space free, for copies that are only needed until they are erasure coded */
+  /**
+   * Counts the pending fetches of each member in `groups`.
+   * @param options.keepsHeadroom leaves some space free on each node. Use it for copies that are
+   *   needed only until they are erasure-coded.
+   */
   constructor(
     members: ReadonlyMap<string, CopyMember>,
     groups: readonly ExtentGroup[],
@@ -43,13 +55,13 @@ export class Receivers {
     }
   }
 
-  /** Undefined if no member can take more. */
+  /** Layout of the members that can accept more extents, or undefined if none can. */
   get layout(): Layout | undefined {
     if (this.#layout === null) this.#layout = layoutOf(this.#disks(), this.#scheme)
     return this.#layout
   }
 
-  /** Notes that a node gets another extent. */
+  /** Records that another extent has been assigned to a node. */
   add(peerId: string, sizeBytes: number): void {
     const wasFull = this.isFull(peerId)
     this.#add(peerId, { extents: 1, sizeBytes })
@@ -64,7 +76,10 @@ export class Receivers {
     })
   }
 
-  /** Whether a node has enough to fetch for now. */
+  /**
+   * Checks whether a node should get no more extents for now, because it has reached its limit of
+   * pending fetches or has run out of headroom.
+   */
   isFull(peerId: string): boolean {
     const { extents, sizeBytes } = this.#pending.get(peerId) ?? { extents: 0, sizeBytes: 0 }
     const { freeBytes = 0, capacityBytes = 0 } = this.#members.get(peerId) ?? {}
@@ -77,7 +92,7 @@ export class Receivers {
     const open = [...this.#members.values()].filter(
       ({ peerId, takes }) => takes && !this.isFull(peerId),
     )
-    // Each node counts as one disk, because it chooses among its disks itself.
+    // Each node is modelled as one disk, because the node itself chooses among its disks.
     return open.map(({ peerId, ...disk }) => ({ id: peerId, node: peerId, ...disk }))
   }
 }

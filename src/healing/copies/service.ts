@@ -1,4 +1,6 @@
-/** Reports the state of copies: for the whole cluster, for each node, and for a single file. */
+/**
+ * Reports the state of the copies for the whole cluster, for each node, and for individual files.
+ */
 import type { CID } from 'multiformats/cid'
 import type { AbortOptions } from '../../base/index.js'
 import {
@@ -45,30 +47,40 @@ import { PastGroups } from './past-groups.js'
 import type { UnfinishedRebuild } from './summary.js'
 
 export interface CopiesServiceComponents {
-  /** Of this node. */
+  /** Peer id of this node. */
   peerId: string
-  /** The contents of which a read on this node has found a damaged chunk. */
+  /** Returns the objects in which a read on this node has found a corrupt chunk. */
   damagedHere(options: AbortOptions): Promise<CID[]>
   metadata: Pick<Metadata, 'read' | 'onApplied'>
-  /** Undefined while this node has no replica. */
+  /** Returns the state of the local replica, or undefined while this node has no replica. */
   state(): Getter | undefined
   overview: Pick<ExtentOverview, 'index' | 'rate'>
   members(): ReadonlyMap<string, CopyMember>
   records(): readonly NodeRecord[]
   reportOf(peerId: string): NodeReport | undefined
-  /** Whether this node is restoring files after a rebuild. Its last report may be older than the rebuild. */
+  /**
+   * Returns whether this node is restoring files after a rebuild. This is asked directly because
+   * the node's last report may predate the rebuild.
+   */
   isRestoring(): boolean
-  /** Gets new reports from the members that have reported losses. */
+  /** Requests fresh reports from the members that have reported losses. */
   recheckLosses(options: AbortOptions): Promise<void>
   metrics: Pick<Metrics, 'gauge'>
 }
 
 export interface EndangeredPage {
   files: EndangeredFile[]
-  /** By the name of a member: how many more files it has lost, anywhere in the namespace. */
+  /**
+   * Number of additional files that each member has lost, anywhere in the namespace, beyond those
+   * it could list in its report.
+   */
   unlisted: { node: string; files: number }[]
 }
 
+/**
+ * Reports the redundancy of the cluster's files and the disk usage of its nodes, and exports the
+ * health metrics.
+ */
 export class CopiesService {
   readonly #components: CopiesServiceComponents
   readonly #pastGroups: PastGroups
@@ -79,7 +91,9 @@ export class CopiesService {
     measure(components.metrics, () => this.health())
   }
 
-  /** How safe the files of the cluster are. Undefined until the state was read. */
+  /**
+   * Returns the health of all files in the cluster, or undefined until the state has been loaded.
+   */
   health(): FilesHealth | undefined {
     const { index } = this.#components.overview
     if (index === undefined || this.#components.records().length === 0) return undefined
@@ -100,9 +114,9 @@ export class CopiesService {
   }
 
   /**
-   * Lists the files at or below a path that are lost or at risk, according to this node's replica. The last page names
-   * the members that have lost more files than they could report. That page is left out with a scope, because those
-   * files may be outside of it.
+   * Lists the files at or below a path that are lost or at risk, according to this node's replica.
+   * The last page lists the members that have lost more files than fit in their reports. That page
+   * is omitted if a scope is given, because those files may be outside it.
    *
    * @throws NOT_FOUND if the path doesn't exist, INVALID_ARGUMENT if it is malformed
    */
@@ -114,7 +128,8 @@ export class CopiesService {
     const input = await this.#endangeredInput(options)
     const losses = this.#losses()
     const { peerId } = this.#components
-    // People give up what is listed, so damage in a slice, a pin or a kept folder is not enough.
+    // Users give up on the files that are listed as lost, so corruption in a slice, a pin or a kept
+    // folder is not enough to list one.
     const isLast = (fileId: Uint8Array) =>
       isPlacedOn(input.view, peerId, fileId) && isLastHolder(input.view, peerId, fileId)
     const unreported = await this.#unreportedLosses(input.view, options)
@@ -127,7 +142,10 @@ export class CopiesService {
     if (unlisted.length > 0 && options.scope === undefined) yield { files: [], unlisted }
   }
 
-  /** Like {@link lostVersions}, but reads nothing while the cluster has lost nothing. */
+  /**
+   * Lists lost files and earlier versions like {@link lostVersions}, but skips the scan if the
+   * cluster has lost nothing.
+   */
   async *lost(
     path: string,
     options: AbortOptions & ScopeOptions = {},
@@ -142,8 +160,9 @@ export class CopiesService {
   }
 
   /**
-   * True if all files and past versions of the cluster can be read, as far as this node knows. False also while a member
-   * that is online has not reported. Reads no entries.
+   * Checks whether all files and earlier versions in the cluster are readable, as far as this node
+   * knows. Also returns false while an online member has not sent a report yet. Does not read any
+   * entries.
    */
   async isIntact(options: AbortOptions = {}): Promise<boolean> {
     await this.#components.recheckLosses(options)
@@ -153,21 +172,30 @@ export class CopiesService {
     return health !== undefined && !health.unreadable && !health.isPastUnreadable
   }
 
-  /** Damaged contents without another copy. They are reported only after a scrub or a repair has failed. */
+  /**
+   * Returns the locally corrupt objects that have no other copy. Member reports include them only
+   * after a scrub or repair has failed.
+   */
   async #unreportedLosses(view: View, options: AbortOptions): Promise<Uint8Array[]> {
     const damaged = (await this.#components.damagedHere(options)).map(({ bytes }) => bytes)
     return damaged.filter((fileId) => copiesCount(view, fileId) === 1)
   }
 
-  /** Why a content can't be read now. Undefined if it can, or if the cluster doesn't have it. */
+  /**
+   * Returns the reason why an object is currently unreadable, or undefined if it is readable or the
+   * cluster doesn't have it.
+   */
   async whyUnreadable(cid: CID): Promise<UnreadableContent | undefined> {
     if (this.#components.records().length === 0) return undefined
     return whyUnreadable(await this.#endangeredInput({}), cid.bytes)
   }
 
-  /** Calls `options.onStale` if this node has no quorum. Use it for answers from memory. Never waits for a quorum. */
+  /**
+   * Calls `options.onStale` if this node has no quorum. Use it before responding from in-memory
+   * state. It never waits for a quorum.
+   */
   async noteIfStale(options: AbortOptions): Promise<void> {
-    // A node without a replica still tells what it has in memory.
+    // Errors are ignored, because a node without a replica still reports what it has in memory.
     await this.#components.metadata.read({ ...options, stale: true }).catch(() => {})
   }
 
@@ -185,7 +213,7 @@ export class CopiesService {
     }
   }
 
-  /** The names of the members that have a disk which is damaged or away. */
+  /** Returns the names of the members that have a damaged or missing disk. */
   #withBadDisk(): string[] {
     const { records, reportOf } = this.#components
     return records()
@@ -200,7 +228,7 @@ export class CopiesService {
     const { records, reportOf, isRestoring } = this.#components
     const restoring = records().filter(({ peerId, state }) => {
       const report = reportOf(peerId)
-      // A member that has just joined has not said yet what it has.
+      // A member that has just joined has not yet reported which files it has.
       return report === undefined ? state === 'online' || state === 'joining' : report.isRestoring
     })
     if (restoring.length === 0 && !isRestoring()) return undefined
@@ -208,7 +236,7 @@ export class CopiesService {
     return { tooFull: tooFull.map(({ peerId, name }) => name || peerId) }
   }
 
-  /** The members that have lost contents as their last holder. */
+  /** Returns the members that have lost files for which they were the last holder. */
   #losses() {
     const { records, reportOf } = this.#components
     return records().flatMap(({ peerId, name }) => {
@@ -217,12 +245,15 @@ export class CopiesService {
     })
   }
 
-  /** All machines, with their disk space. */
+  /** Lists all machines with their disk usage. Disk members are merged into their host. */
   nodes(): NodeOverview[] {
     return asMachines(this.members())
   }
 
-  /** Like {@link nodes}, but lists each disk member by itself. */
+  /**
+   * Lists all members with their disk usage. Unlike {@link nodes}, it lists each disk member
+   * separately.
+   */
   members(): NodeOverview[] {
     const { records, members, reportOf, overview } = this.#components
     const placed = new Map<string, number>()
@@ -258,8 +289,9 @@ export class CopiesService {
   }
 
   /**
-   * The number of nodes that may fail while this content stays readable; -1 if it can't be read now. Undefined if it is
-   * in no extent, for example because the cluster doesn't have it.
+   * Returns the number of node failures after which the given file is still readable, or -1 if it
+   * is already unreadable. Returns undefined if the file is not in any extent, for example because
+   * the cluster doesn't have it.
    */
   async failuresToleratedBy(cid: CID, options: AbortOptions = {}): Promise<number | undefined> {
     const state = await this.#components.metadata.read({ ...options, stale: true })
@@ -302,14 +334,17 @@ function groupOf({
   }
 }
 
-/** The first gauge computes the health and sets the others too, because they are read after it. */
+/**
+ * Registers the health gauges. The first gauge computes the health and also sets the others, which
+ * works because they are collected after it.
+ */
 function measure(metrics: Pick<Metrics, 'gauge'>, health: () => FilesHealth | undefined): void {
   metrics.gauge({
     name: 'dps_files_failures_tolerated',
     help: "Number of nodes that may fail before something can't be read. -1: something can't be read now.",
     collect: (failuresTolerated) => {
       const now = health()
-      // Without a value there is nothing to show yet.
+      // The gauges are omitted until the health is known.
       if (now === undefined) {
         for (const gauge of [failuresTolerated, lacking, left]) gauge.remove()
         return

@@ -1,32 +1,40 @@
 /**
- * Decides which spares (part-time nodes) hold an extent. Pure.
+ * Pure functions that decide which spares (part-time nodes) hold an extent.
  *
- * Each spare that has room for everything gets everything. The others get only what no spare has yet, and one of them
- * is filled before the next one begins. A spare has a whole copy, or the data slices of an erasure coded extent.
+ * Every spare that has enough space for everything gets everything. Smaller spares get only the
+ * extents that no spare has yet, and are filled one after another. A spare stores either a full
+ * copy or the data slices of an erasure-coded extent.
  */
 import { type ExtentGroup, type GroupHolder, regularHolders } from '../../metadata/index.js'
 import type { CopyMember } from './members.js'
 
 export interface SparesInput {
   members: ReadonlyMap<string, CopyMember>
-  /** Those of {@link spareTakers} that have room for this extent. @default none */
+  /**
+   * The spares from {@link spareTakers} that have enough free space for this extent.
+   * @default none
+   */
   takers?: readonly SpareTaker[] | undefined
 }
 
 export interface SpareTaker {
   peerId: string
-  /** True if it has room for all that it is missing. */
+  /** True if the spare has enough free space for everything that it is missing. */
   takesAll: boolean
-  /** The size of the extents that still fit beside those that it has or must fetch. */
+  /**
+   * Bytes still available on the spare, after the extents that it already has or is due to fetch.
+   */
   roomBytes: number
 }
 
-/** With less free space, a spare can't finish what it is fetching. */
+/**
+ * Free space below which a spare counts as full, because it could not finish its current fetches.
+ */
 const FULL_BYTES = 8 * 2 ** 20
 
 type Extent = Pick<ExtentGroup, 'holders' | 'needed'>
 
-/** Whether a member alone can serve all files of an extent. */
+/** Checks whether a member can serve all files of an extent on its own. */
 export function isCompleteOn({ holders, needed }: Extent, peerId: string): boolean {
   const own = holders.filter((each) => each.peerId === peerId && hasAllBytes(each))
   return own.length >= Math.max(1, needed)
@@ -36,12 +44,12 @@ function hasAllBytes({ state, isComplete }: GroupHolder): boolean {
   return state !== 'pending' && isComplete
 }
 
-/** The size of the extents that a member can't serve alone. */
+/** Returns the total size of the extents that a member cannot serve on its own. */
 export function bytesMissingOn(groups: readonly ExtentGroup[], peerId: string): number {
   return sizeOf(groups.filter((each) => !isCompleteOn(each, peerId)))
 }
 
-/** Returns the spares that can get new extents, the most complete one first. */
+/** Returns the spares that can accept new extents, the most complete one first. */
 export function spareTakers(
   groups: readonly ExtentGroup[],
   members: SparesInput['members'],
@@ -59,7 +67,10 @@ export function spareTakers(
     .sort((a, b) => a.missingBytes - b.missingBytes)
 }
 
-/** A report is older than the latest confirmations, so the free space alone would promise too much. */
+/**
+ * Estimates how many more bytes fit on a spare. The reported free space alone would be an
+ * overestimate, because the report predates the latest confirmations.
+ */
 function roomOn(groups: readonly ExtentGroup[], member: CopyMember): number {
   const { peerId, freeBytes, usedBytes = Number.POSITIVE_INFINITY } = member
   const placed = groups.filter(({ holders }) => isAmong(holders, peerId))
@@ -77,15 +88,15 @@ function sizeOf(groups: readonly ExtentGroup[]): number {
   return groups.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
 }
 
-/** Whether a spare is fetching an extent. */
+/** Checks whether a spare is still fetching any extent that is placed on it. */
 export function isFetching(groups: readonly ExtentGroup[], peerId: string): boolean {
   return groups.some((each) => isAmong(each.holders, peerId) && !isCompleteOn(each, peerId))
 }
 
 /**
- * Returns the peer ids of the spares that should hold a whole copy.
+ * Returns the peer ids of the spares that should hold a full copy of an extent.
  *
- * @param holders all holders of the extent
+ * @param holders all current holders of the extent
  */
 export function spareCopies(holders: readonly GroupHolder[], input: SparesInput): string[] {
   const { members } = input
@@ -93,14 +104,17 @@ export function spareCopies(holders: readonly GroupHolder[], input: SparesInput)
   const staying = holders.filter((holder) => {
     const { kind, answers, leaves, freeBytes = 0 } = members.get(holder.peerId) ?? {}
     if (kind !== 'part-time' || leaves) return false
-    // Other holders leave only when all that stay have the bytes, so they must not wait for a spare that can't fetch them.
+    // A spare that cannot fetch the data is dropped, because leaving holders are released only when
+    // all remaining holders have it.
     const canFetch = answers && freeBytes >= FULL_BYTES
     return canFetch || hasAllBytes(holder) || (holder.state === 'confirmed' && !isMoving)
   })
   return withTakers(staying, input)
 }
 
-/** Returns the peer ids of the spares that should hold the data slices of an erasure coded extent. */
+/**
+ * Returns the peer ids of the spares that should hold the data slices of an erasure-coded extent.
+ */
 export function spareSlices(holders: readonly GroupHolder[], input: SparesInput): string[] {
   const { members } = input
   const isHealthy = regularHolders(holders).every(
@@ -109,7 +123,8 @@ export function spareSlices(holders: readonly GroupHolder[], input: SparesInput)
   const staying = holders.filter(({ peerId, isSpare, state }) => {
     const member = members.get(peerId)
     if (!isSpare || member === undefined) return false
-    // A former spare may have the only slices that are left, for example after it has recovered the cluster.
+    // A former spare may have the only remaining slices, for example after the cluster was
+    // recovered from it.
     if (member.kind !== 'part-time' || member.leaves) return !isHealthy
     return state !== 'pending' || member.freeBytes >= FULL_BYTES
   })

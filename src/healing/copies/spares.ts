@@ -1,9 +1,10 @@
 /**
- * Tracks what the spares have of the drive.
+ * Tracks how complete each spare's copy of the drive is.
  *
- * Only a spare knows that it has both the names and the bytes, so it records that itself: it notes the time, makes a
- * linearizable read, waits until it has confirmed every extent that it was missing then, and writes that time into its
- * node record. Every member reports it from there, even while the spare is off.
+ * Only the spare itself can know that it has both the metadata and the data, so it records its own
+ * completeness. It takes a timestamp, performs a linearizable read, waits until it has confirmed
+ * every extent that it was missing at that point, and then writes the timestamp to its node record.
+ * Any member can report the timestamp from there, even while the spare is offline.
  */
 import {
   type AbortOptions,
@@ -34,7 +35,9 @@ import type { CopyMember } from './members.js'
 import type { ExtentOverview } from './overview.js'
 import { bytesMissingOn, isCompleteOn, isFetching } from './spare-plan.js'
 
-/** The fields are described in `protos/dps/api/v1/api.proto`. */
+/**
+ * Status of a spare's copy of the drive. The fields are described in `protos/dps/api/v1/api.proto`.
+ */
 export interface Spare {
   peerId: string
   name: string
@@ -48,28 +51,42 @@ export interface SparesComponents extends WorkerComponents {
   overview: Pick<ExtentOverview, 'index'>
   records(): readonly NodeRecord[]
   members(): ReadonlyMap<string, CopyMember>
-  /** Subscribes to the loss of a disk or a volume of this node. Returns the function that unsubscribes. */
+  /**
+   * Subscribes to the loss of a disk or volume on this node. Returns a function that unsubscribes.
+   */
   onLoss(listener: () => void): () => void
-  /** False while this node has no leader, so that its state may be out of date. */
+  /** Returns false while this node has no leader, in which case its state may be stale. */
   hasQuorum(): boolean
   clock: Clock
 }
 
-/** The feature level that has `noteSpareCopy`. */
+/** Minimum feature level that supports the `noteSpareCopy` command. */
 const LEVEL = 2
-/** The records whose changes make a spare renew its note. The note itself changes none of them. */
+/**
+ * Key prefixes whose changes make a spare refresh its completeness timestamp. Writing the timestamp
+ * touches none of them.
+ */
 const CONTENT_PREFIXES = [PREFIX.entries, PREFIX.extents, PREFIX.users, PREFIX.tokens]
 const CHECK_MS = 1_000
-/** Minimum time between two notes. */
+/** Minimum interval between two updates of the completeness timestamp. */
 const NOTE_MS = 3_000
-/** With more missing extents, a spare waits before it notes a time. */
+/**
+ * Maximum number of missing extents that a spare tracks. If more are missing, it catches up before
+ * it takes a timestamp.
+ */
 const AWAITED_MAX = 1024
-/** A spare that is online and has been incomplete for longer is described by what it is missing. */
+/**
+ * Time after which an online but incomplete spare is reported by what it is missing, rather than by
+ * when it was last complete.
+ */
 const BEHIND_MS = 60_000
-/** Counting missing files reads all entries, so it takes at most this share of the time. */
+/** Maximum fraction of time spent on counting missing files, which requires reading all entries. */
 const COUNT_SHARE = 0.05
 
-/** Reports on all spares. If this node is one, its worker also records when it is complete. */
+/**
+ * Service that reports the status of all spares. If this node is a spare, it also records when its
+ * own copy is complete.
+ */
 export class Spares extends WorkerPart implements Part {
   readonly serviceId = 'spares'
   readonly #components: SparesComponents
@@ -78,9 +95,12 @@ export class Spares extends WorkerPart implements Part {
   #hasChanged = true
   #hasLoss = false
   #nextNoteMs = 0
-  /** The time that is noted once this node has these extents. */
+  /** The timestamp to record once this node has all the listed extents. */
   #awaited: { atMs: number; extents: ExtentNumber[] } | undefined
-  /** The number of files that each spare was missing when it was missing these bytes. */
+  /**
+   * Cached number of missing files per spare, with the number of bytes that were missing at the
+   * time of the count.
+   */
   readonly #counts = new Map<string, { files: number; missingBytes: number }>()
   #counting: Promise<void> | undefined
   #nextCountMs = 0
@@ -110,7 +130,10 @@ export class Spares extends WorkerPart implements Part {
     })
   }
 
-  /** Describes each spare, from memory. Empty until the extents are read. */
+  /**
+   * Returns the status of each spare from in-memory state. The list is empty until the extent index
+   * has been loaded.
+   */
   list(): Spare[] {
     const { overview, clock, members, hasQuorum } = this.#components
     const groups = overview.index?.groups()
@@ -126,7 +149,7 @@ export class Spares extends WorkerPart implements Part {
       if (record.draining)
         return { peerId, name, completeAtMs: 0, message: `${name} is drained, and keeps no copy` }
       if (notedMs > 0 && !isBehind && absence !== 'disk') {
-        // Rounded down, so that dashboards don't get an update every second.
+        // Rounded down to the minute, so that dashboards don't receive an update every second.
         const completeAtMs = isCurrent ? Math.max(notedMs, nowMs - (nowMs % 60_000)) : notedMs
         const message = `${name} has a complete copy as of ${timeText(completeAtMs, nowMs)}`
         return { peerId, name, completeAtMs, message }
@@ -145,7 +168,10 @@ export class Spares extends WorkerPart implements Part {
     })
   }
 
-  /** Counts the files of the incomplete spares again, if that is due. Callers share one count, and it never fails. */
+  /**
+   * Recounts the files that each incomplete spare is missing, if a recount is due. Concurrent
+   * callers share one count, and the promise never rejects.
+   */
   count(): Promise<void> {
     const { clock, log } = this.#components
     const startMs = clock.monotonicMs()
@@ -172,7 +198,10 @@ export class Spares extends WorkerPart implements Part {
     }
   }
 
-  /** Suggests full-time machines if there are three, and the drive still stops with one of them. Empty otherwise. */
+  /**
+   * Returns a hint to make spares full-time if the drive has at least three machines but would
+   * still stop when one of them fails. Otherwise returns an empty string.
+   */
   suggestion(): string {
     const members = this.#components.records().filter(({ state }) => state !== 'removed')
     const alwaysOn = new Set(members.filter(({ kind }) => kind !== 'part-time').map(machineOf))
@@ -202,7 +231,7 @@ export class Spares extends WorkerPart implements Part {
     const { peerId, incarnation, completeAtMs = 0, stateSinceMs } = record
     const note = (completeAtMs: number) =>
       metadata.execute({ type: 'noteSpareCopy', peerId, incarnation, completeAtMs }, options)
-    // Its copies may move away.
+    // The timestamp is cleared, because this node's copies may be moved elsewhere.
     if (record.kind !== 'part-time' || record.draining) {
       if (completeAtMs > 0) await note(0)
       return undefined
@@ -211,7 +240,7 @@ export class Spares extends WorkerPart implements Part {
       this.#awaited = undefined
       if (completeAtMs > 0) await note(0)
       this.#hasLoss = false
-      // The state doesn't show the lost copies yet.
+      // The next update is delayed, because the state does not reflect the lost copies yet.
       this.#nextNoteMs = clock.monotonicMs() + BEHIND_MS
     }
     const isDue = this.#hasChanged || this.#awaited !== undefined || completeAtMs < stateSinceMs
@@ -231,7 +260,8 @@ export class Spares extends WorkerPart implements Part {
     }
     const awaited = this.#awaited
     const records = awaited.extents.map((extent) => extentOf(view, extent))
-    // The files of an extent that is gone may be in a newer one now.
+    // If an extent no longer exists, its files may have moved to a newer one, so the check starts
+    // over.
     if (records.includes(undefined)) {
       this.#awaited = undefined
       this.#hasChanged = true
@@ -253,7 +283,10 @@ export class Spares extends WorkerPart implements Part {
   }
 }
 
-/** Formats a time in this machine's zone: `14:02`, or `2027-01-02 14:02` for another day. */
+/**
+ * Formats a time in this machine's time zone, as `14:02` for today or `2027-01-02 14:02` for any
+ * other day.
+ */
 function timeText(timeMs: number, nowMs: number): string {
   const local = (ms: number) => new Date(ms - new Date(ms).getTimezoneOffset() * 60_000)
   const [time, now] = [local(timeMs), local(nowMs)]

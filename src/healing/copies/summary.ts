@@ -1,8 +1,14 @@
-/** The sentence with which `status` begins. Pure. */
+/**
+ * Pure functions that produce the health summary on the first line of `status`. The web app uses
+ * the text up to the first period, colon or comma as its headline.
+ */
 
-/** Members are still restoring their files after a rebuild. So a file without holders may not be lost. */
+/**
+ * Describes a rebuild whose members are still restoring their files. Until it finishes, a file
+ * without holders is not necessarily lost.
+ */
 export interface UnfinishedRebuild {
-  /** The names of the members that have no room for it. */
+  /** Names of the members that do not have enough free space to restore their files. */
   tooFull: readonly string[]
 }
 
@@ -10,36 +16,52 @@ export interface Outlook {
   failuresTolerated: number
   failuresToleratedAfterRepair: number
   secondsLeft: number | undefined
-  /** The number of voters that may fail before there is no majority. */
+  /**
+   * Number of voters that can fail without losing the quorum. Negative if the quorum is already
+   * lost.
+   */
   spareVoters: number
   members: number
-  /** Set if a machine has a member for each disk. The summary then counts disks instead of nodes. */
+  /**
+   * Set if some machine runs one member per disk. The summary then counts disks instead of
+   * machines.
+   */
   disks?: {
-    /** The number of machines that store counted copies. */
+    /** Number of machines whose copies count towards redundancy. */
     machines: number
     survivesMachine: boolean
-    /** True while files still move to the disk members. */
+    /** True while files are still moving to the disk members. */
     isConverting: boolean
   }
-  /** How many members are offline, and how many have trouble with a disk. Both are 0 if only part-time nodes are off and nothing depends on them. */
+  /**
+   * Number of members that are offline, and number that have an unresponsive disk. Both are 0 if
+   * only part-time nodes are offline and nothing depends on them.
+   */
   absent: { of: number; offline: number; troubled: number }
-  /** Why no node may fail, if that is so and a file is the reason. */
+  /** Reason why the files have no redundancy, if they have none and the cause is known. */
   weakness: keyof typeof WEAKNESSES | 'part-time' | undefined
-  /** True if some files stay unreadable when all members are back. */
+  /** True if some files would stay unreadable even with all members back online. */
   isLost: boolean
-  /** True if a disk is damaged or away. The files that seem lost may be on it. */
+  /** True if a disk is damaged or missing. Files that appear to be lost may be on that disk. */
   hasBadDisk: boolean
-  /** Set if files wait for it. */
+  /** Set if some files are waiting for an unfinished rebuild. */
   rebuild: UnfinishedRebuild | undefined
   /**
-   * The reason why not more nodes may fail. `node`: copies are missing, and an offline node has them. `disk`:
-   * there is no room for the missing copies. `spare`: after the loss of a node, there would be no room to
-   * replace its copies. Numbers: an erasure code of `needed` data slices wants more nodes than the cluster has.
+   * What prevents higher fault tolerance:
+   *
+   * - `node`: copies are missing because a node is offline.
+   * - `disk`: there is not enough free space for the missing copies.
+   * - `spare`: there would not be enough free space to replace the copies of a lost node.
+   * - An object: an erasure code with `needed` data slices requires `nodes` nodes, but the cluster
+   *   only `has` fewer.
    */
   lack: keyof typeof ADVICE | { needed: number; nodes: number; has: number } | undefined
 }
 
-/** `repair ls` lists files only for the first. */
+/**
+ * Messages for the reasons why files have no redundancy. `repair ls` lists the affected files only
+ * for `copies`.
+ */
 const WEAKNESSES = {
   copies: 'some files have no copy to spare',
   past: 'some removed or replaced files have no copy to spare',
@@ -52,7 +74,10 @@ const ADVICE = {
   spare: 'There is no room to replace a lost node: add a disk',
 }
 
-/** The worst fact comes first, and only a cluster whose nodes all work begins with "Any". */
+/**
+ * Returns the health summary, without a final period. The worst fact comes first, so a summary
+ * starts with "The drive can tolerate" only if all relevant nodes are working.
+ */
 export function summaryOf(outlook: Outlook): string {
   const { disks, failuresTolerated, spareVoters } = outlook
   const summary = summaryOfNodes(outlook)
@@ -79,7 +104,7 @@ function summaryOfNodes(outlook: Outlook): string {
   return `Some files can't be read: ${away.join('. ') || 'the nodes that have them are away'}`
 }
 
-/** Why a rebuild is not finished, and what to do. */
+/** Returns the reason why a rebuild has not finished, and a hint on what to do. */
 export function explainRebuild({ tooFull }: UnfinishedRebuild): { cause: string; hint: string } {
   if (tooFull.length > 0) {
     return {
@@ -128,7 +153,11 @@ function adviceOf(lack: NonNullable<Outlook['lack']>, { absent }: Outlook): stri
   return `${needed}+${wanted - needed} needs ${more}: add ${nodes(wanted - has)}, or choose another policy`
 }
 
-/** @param soon a note about the time after the missing copies were made */
+/**
+ * Describes how many failures the drive can tolerate.
+ * @param soon a sentence to append about the state after repair, including its leading period, or
+ *   an empty string
+ */
 function mayFail(
   { failuresTolerated, spareVoters, absent, weakness }: Outlook,
   soon: string,

@@ -1,4 +1,4 @@
-/** Calculates what would happen if nodes or a disk failed. Pure. */
+/** Pure functions that simulate the effect of node or disk failures. */
 import { majorityOf } from '../../base/index.js'
 import { DEFAULT_POLICY, type ExtentGroup, type PolicyLookup } from '../../metadata/index.js'
 import { usableBytes } from '../../placement/index.js'
@@ -10,7 +10,7 @@ import { disksOf } from './policies.js'
 export interface LostDisk {
   peerId: string
   usedBytes: number
-  /** How much could still be stored on it. */
+  /** Number of bytes that could still be stored on the disk. */
   leftBytes: number
 }
 
@@ -20,41 +20,54 @@ export interface WhatIfInput {
   policyOf: PolicyLookup
   leader: string | undefined
   rateBytesPerSecond: number
-  /** The copies of a node that is away are made again after this time. */
+  /** How long a node may be offline before its copies are re-replicated. */
   graceMs: number
-  /** Peer ids of the nodes that fail. */
+  /** Peer ids of the nodes that are assumed to fail. */
   failed: ReadonlySet<string>
-  /** The size of the cold contents in vaults that are folders of these nodes. @default 0 */
+  /**
+   * Total size of the cold files in vaults that are local folders on the failing nodes.
+   * @default 0
+   */
   coldBytes?: number
-  /** A disk that fails. Its node goes on. */
+  /** A disk that is assumed to fail while its node keeps running. */
   disk?: LostDisk | undefined
 }
 
 export interface FailureOutcome {
-  /** The result in one sentence. */
+  /** One-sentence description of the outcome. */
   summary: string
   failed: string[]
-  /** Size of the files that could not be read. Of large ones, only the unreadable segments count. */
+  /**
+   * Total size of the files that would become unreadable. For large files, only the unreadable
+   * segments count.
+   */
   unreadableBytes: number
   votersLeft: number
   votersNeeded: number
   electsLeader: boolean
-  /** The number of further nodes that may fail. -1 if something can't be read. */
+  /**
+   * Number of additional node failures that could be tolerated, or -1 if some files would be
+   * unreadable.
+   */
   failuresTolerated: number
   failuresToleratedAfterRepair: number
   copyBytes: number
-  /** Peer ids of the nodes that would get the copies. */
+  /** Peer ids of the nodes that would receive the replacement copies. */
   receivers: string[]
-  /** Time until the missing copies are made. Undefined if none can be made. */
+  /** Estimated time until the missing copies would be replaced. Undefined if none could be made. */
   seconds: number | undefined
   usableBytes: number
   usableBytesThen: number
 }
 
+/**
+ * Predicts how the given failures would affect readability, the quorum, redundancy and capacity.
+ */
 export function whatIf(input: WhatIfInput): FailureOutcome {
   const { members: now, policyOf, rateBytesPerSecond, failed, disk, leader, coldBytes = 0 } = input
   const members = membersAfter(input)
-  // Nobody knows which files are on the disk, so all files of its node count as incomplete there.
+  // It is not known which files are on the disk, so all copies on its node are treated as
+  // incomplete.
   const groups = input.groups.map((group) => (disk ? withoutCopiesOn(group, disk.peerId) : group))
   const onNodes = filesHealth({ groups, members, policyOf, rateBytesPerSecond })
   const health = withColdFiles(onNodes, { lost: 0, past: 0, unavailable: Math.sign(coldBytes) })
@@ -109,7 +122,7 @@ function withoutCopiesOn({ holders, ...group }: ExtentGroup, lost: string): Exte
   }
 }
 
-/** The nodes with room that lack a copy of something. */
+/** Returns the nodes that have free space and are missing a copy of some extent. */
 function receiversOf(groups: readonly ExtentGroup[], members: WhatIfInput['members']): string[] {
   return disksOf(members)
     .filter(({ node, freeBytes }) => {

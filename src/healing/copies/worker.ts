@@ -1,10 +1,11 @@
 /**
- * Runs on the leader: gives each extent the holders that it should have, the most endangered ones first. When all
- * have them, it moves files from fuller nodes to emptier ones.
+ * The leader's placement worker. It assigns each extent the holders that it should have, starting
+ * with the extents most at risk. When no repairs are needed, it moves files from fuller nodes to
+ * emptier ones.
  *
- * The worker only changes which nodes must hold an extent. The holders then fetch the bytes and confirm them.
- * After a crash or a change of the leader nothing has to be cleaned up, because each look starts from the
- * current state.
+ * The worker only changes which nodes are responsible for an extent. The holders themselves then
+ * fetch the data and confirm it. Nothing needs cleaning up after a crash or a leader change,
+ * because every planning round starts from the current state.
  */
 
 import type { PacedWorker } from '../../base/index.js'
@@ -24,9 +25,12 @@ export interface CopiesWorkerComponents extends LeaderWorkerComponents {
   members(): ReadonlyMap<string, CopyMember>
 }
 
-/** Milliseconds between two looks. */
+/** Interval between two planning rounds. */
 const LOOK_MS = 1_000
 
+/**
+ * Creates the worker that repairs and rebalances extent placements while this node is the leader.
+ */
 export function copiesWorker(components: CopiesWorkerComponents): PacedWorker {
   const log = components.log.child({ component: 'durability', service_id: 'copies' })
   return leaderWorker(components, (signal) => look(signal), {
@@ -44,7 +48,7 @@ export function copiesWorker(components: CopiesWorkerComponents): PacedWorker {
     const input = { members: members(), index, state }
     const repairs = nextPlacements(input)
     await place(repairs, 'placed extents on other nodes', signal)
-    // Repairs come first.
+    // Repairs take priority over rebalancing.
     if (repairs.length === 0) await place(nextMoves(input), 'extents move to emptier nodes', signal)
     return LOOK_MS
   }

@@ -1,9 +1,10 @@
 /**
- * Confirms to the cluster which extents this node has completely.
+ * Confirms to the cluster which extents this node has stored completely.
  *
- * The replicated state names the holders of each extent. A new holder is pending, and a confirmed one
- * may lack files that were added. When all files of an extent are complete here, one command reports
- * many extents. A crash before that loses nothing, because the state lists the unconfirmed extents of each node.
+ * The replicated state lists the holders of each extent. A new holder is pending, and even a
+ * confirmed one may be missing files that were added later. Once all files of an extent are
+ * complete on this node, the extent is confirmed, together with many others in one command. A crash
+ * before that loses nothing, because the state lists each node's unconfirmed extents.
  */
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, toDpsError } from '../../base/index.js'
@@ -36,17 +37,25 @@ export interface ConfirmationsComponents {
   store: Pick<ChunkStore, 'get' | 'has'>
 }
 
-/** One call of `send` reads about this much. Then its progress is recorded, and fetches get their turn. */
+/**
+ * Approximate maximum number of bytes that one call of `send` reads. It then returns, so that its
+ * progress is recorded and fetches can run.
+ */
 const READ_BYTES_MAX = 2 ** 30
 
+/**
+ * Tracks the extents that may have become complete on this node, and confirms or withdraws them in
+ * the replicated state.
+ */
 export class Confirmations {
   readonly #components: ConfirmationsComponents
   readonly #peerId: string
-  /** Extents that may be complete now. */
+  /** Extents that may be complete now and need to be checked. */
   readonly #extents = new Set<ExtentNumber>()
   /**
-   * Extents that lacked a content at their last check, with the one that is fetched last. A check reads all contents of the
-   * extent, so the next one waits for this content.
+   * Extents that were incomplete at their last check, each mapped to the missing object that will
+   * be fetched last. Because a check reads all objects of the extent, the next check waits for that
+   * object.
    */
   readonly #lacking = new Map<ExtentNumber, FileId>()
   #isFirst = true
@@ -56,12 +65,15 @@ export class Confirmations {
     this.#peerId = peerId
   }
 
-  /** False when there is nothing to confirm. */
+  /** Whether any extents are waiting to be checked and confirmed. */
   get isWaiting(): boolean {
     return this.#extents.size > 0
   }
 
-  /** Call it when contents have become complete on this node. */
+  /**
+   * Queues the extents of the given objects for confirmation. Call it when objects have become
+   * complete on this node.
+   */
   add(view: View, cids: readonly CID[]): void {
     for (const cid of cids) {
       const { extent } = contentOf(view, cid.bytes) ?? {}
@@ -77,15 +89,18 @@ export class Confirmations {
     }
   }
 
-  /** Call it now and then. An extent also becomes complete when the content that it lacked is removed. */
+  /**
+   * Queues all incomplete extents for another check. Call it periodically, because an extent also
+   * becomes complete when the object that it was missing is deleted.
+   */
   checkAgain(): void {
     for (const extent of this.#lacking.keys()) this.#extents.add(extent)
     this.#lacking.clear()
   }
 
   /**
-   * Reports that chunks of these contents are missing here, unless the cluster knows it. Otherwise it
-   * would count this node as a copy.
+   * Withdraws the confirmation of the extents whose objects are missing chunks on this node, unless
+   * the cluster already knows. Otherwise the cluster would keep counting this node as a copy.
    */
   async withdraw(view: View, cids: readonly CID[], options: AbortOptions): Promise<void> {
     const lost = new Set<ExtentNumber>()
@@ -99,20 +114,20 @@ export class Confirmations {
       const some = extents.splice(0, CHANGED_EXTENTS_MAX)
       const command = { type: 'unconfirmExtents' as const, peerId: this.#peerId, extents: some }
       await this.#components.metadata.execute(command, options)
-      // They may be complete by now.
+      // Check them again, because they may have become complete in the meantime.
       for (const extent of some) this.#extents.add(extent)
     }
   }
 
-  /** Whether other nodes take the place of this one in the extent of the content. */
+  /** Checks whether this node is being replaced as a holder of the given object. */
   isLeaving(view: View, { bytes }: CID): boolean {
     const record = extentWith(view, bytes)
     return record !== undefined && !this.#mustKeep(record, bytes)
   }
 
   /**
-   * Confirms what is complete. Extents that change meanwhile are skipped, and wait for the next call;
-   * so does everything if it fails.
+   * Confirms the queued extents that are complete. An extent that changes concurrently is skipped
+   * until the next call, and after a failure all remaining extents stay queued.
    */
   async send(options: AbortOptions): Promise<void> {
     const { metadata } = this.#components
@@ -120,13 +135,14 @@ export class Confirmations {
     const candidates = [...this.#extents]
     let readBytes = 0
     while (candidates.length > 0 && readBytes < READ_BYTES_MAX) {
-      // Linearizable, so that it includes what this node has withdrawn.
+      // The read is linearizable, so that it reflects this node's own withdrawals.
       const view = await metadata.read(options)
       const extents: { extent: ExtentNumber; version: number }[] = []
       for (const extent of candidates.splice(0, CHANGED_EXTENTS_MAX)) {
         if (readBytes >= READ_BYTES_MAX) break
         const record = extentOf(view, extent)
-        // Removed before the check, because a file that becomes complete meanwhile adds it again.
+        // The extent is dequeued before the check, so that a file completed in the meantime can
+        // queue it again.
         this.#extents.delete(extent)
         this.#lacking.delete(extent)
         if (!this.#isOpen(record)) continue
@@ -160,13 +176,19 @@ export class Confirmations {
     this.#isFirst = false
   }
 
-  /** Nobody fetches what a leaving holder lacks, so its other record must not wait for that. */
+  /**
+   * Checks whether this node has to keep an object. A leaving holder does not fetch what it is
+   * missing, so this node's other holder record for the extent must not wait for such objects.
+   */
   #mustKeep(record: ExtentRecord, fileId: Uint8Array): boolean {
     const own = ownOf(record, this.#peerId, fileId)
     return own !== undefined && own.state !== 'leaving'
   }
 
-  /** Of the contents that are incomplete here, the last in the order of their ids. They are fetched in this order. */
+  /**
+   * Returns the last object of the extent that is incomplete on this node, or undefined if all are
+   * complete. Objects are ordered by id, which is also the order in which they are fetched.
+   */
   async #lastLacking(
     view: View,
     extent: ExtentNumber,
@@ -179,7 +201,8 @@ export class Confirmations {
       cids.push(...fileIds.filter((fileId) => this.#mustKeep(record, fileId)).map(cidOfBytes))
     }
     const areComplete = await references.areComplete(cids).catch((error) => {
-      // A damaged row of one extent must not hold up the others. Health reports it.
+      // A corrupt row in one extent must not block the others. The health check reports the
+      // corruption.
       if (toDpsError(error).code !== 'DATA_LOSS') throw error
       return cids.map(() => false)
     })
@@ -193,13 +216,19 @@ export class Confirmations {
   }
 }
 
-/** The node's record for this content: that of its slice if the content is a slice, else that of its whole copy. */
+/**
+ * Returns a node's holder record for an object: the record for that slice if the object is a slice,
+ * or otherwise the record for its full copy.
+ */
 function ownOf(record: ExtentRecord, peerId: string, fileId: Uint8Array): Holder | undefined {
   const slice = sliceNumber(record, fileId)
   return record.holders.find((each) => each.peerId === peerId && each.slice === slice)
 }
 
-/** Whether a member may delete its bytes after this confirmation. Then the index is no proof, and the chunks are read. */
+/**
+ * Checks whether this confirmation would allow another member to delete its copy. If so, the index
+ * is not sufficient proof and the chunks have to be read.
+ */
 function releasesCopy(view: View, { holders }: ExtentRecord): boolean {
   return holders.some(
     ({ peerId, state }) => state === 'leaving' && readNode(view, peerId)?.state !== 'removed',

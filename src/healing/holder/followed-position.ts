@@ -1,8 +1,9 @@
 /**
- * Remembers how far the placements on this node have followed the ledger, so that a start reads only later changes.
+ * Records the ledger position up to which this node's placements are in sync, so that startup only
+ * has to read later changes.
  *
- * The position is in the same database as the placements, and is written after them. So a crash or a backup of that
- * database can only make it too early, and that is harmless.
+ * The position is stored in the same database as the placements and is written after them. A crash
+ * or a restored backup of that database can therefore only leave it too early, which is harmless.
  */
 import type { Table } from '../../base/index.js'
 import {
@@ -17,15 +18,24 @@ import {
 } from '../../metadata/index.js'
 
 const KEY = 'position'
-/** After so many pages of changes that concern only other nodes, the position is saved all the same. */
+/**
+ * Number of ledger pages after which the position is saved even if their changes affected only
+ * other nodes.
+ */
 const UNSAVED_PAGES_MAX = 16
 
 interface Saved {
-  /** All changes before it were followed. */
+  /** Position before which all changes have been processed. */
   followed?: LedgerPosition
-  /** Nothing was dropped because of a later change. A state that has not passed it may still place such a content. */
+  /**
+   * Position of the latest change that may have caused an object to be dropped. A state that has
+   * not reached this position may still place such an object on this node.
+   */
   seen?: LedgerPosition
-  /** Takes the place of both until the placements were compared with a state that was rolled back. */
+  /**
+   * Set instead of both positions when the state was rolled back, until the placements have been
+   * compared with it.
+   */
   isAhead?: boolean
 }
 
@@ -34,13 +44,17 @@ interface Hold {
   isEnded: boolean
 }
 
+/** Tracks and persists how far {@link PlacementSync} has processed the ledger. */
 export class FollowedPosition {
   readonly #table: Pick<Table, 'get' | 'put' | 'del'>
-  /** Ends with the latest change that the caller was told about. */
+  /** Ledger page that ends with the latest change that the caller was notified of. */
   #heard: LedgerPage | undefined
-  /** Ends with the latest change that the caller has handled. Undefined after the state was replaced. */
+  /**
+   * Ledger page that ends with the latest change that the caller has processed. Undefined after the
+   * state was replaced.
+   */
   #followed: LedgerPage | undefined
-  /** The oldest first. */
+  /** The holds that keep the position from advancing, oldest first. */
   readonly #holds = new Set<Hold>()
   #saved: Saved | undefined
 
@@ -48,24 +62,27 @@ export class FollowedPosition {
     this.#table = table
   }
 
-  /** Whether a step is needed only to save the position. */
+  /** Whether the position has fallen so far behind that a step should run just to save it. */
   get isBehind(): boolean {
     const since = this.#followed?.number ?? Number.POSITIVE_INFINITY
     return (this.#heard?.number ?? 0) - since >= UNSAVED_PAGES_MAX
   }
 
-  /** Call it when the caller knows about all changes of this state. */
+  /** Records that the caller has been notified of all changes up to the given state. */
   hear(state: Getter): void {
     this.#heard = latestLedgerPage(state)
   }
 
-  /** Call it when another state has replaced the followed one. */
+  /** Invalidates the in-memory position. Call it when the whole state has been replaced. */
   doubt(): void {
     this.#heard = this.#followed = undefined
     for (const hold of this.#holds) hold.page = undefined
   }
 
-  /** Reads the saved position, for {@link keysSince}. A damaged one counts as none. */
+  /**
+   * Loads the saved position for use by {@link keysSince}. A corrupt position is treated as
+   * missing.
+   */
   async load(): Promise<void> {
     const bytes = await this.#table.get(KEY)
     try {
@@ -75,7 +92,10 @@ export class FollowedPosition {
     }
   }
 
-  /** The keys of the ledger that were written since the saved position. Undefined if everything must be compared. */
+  /**
+   * Returns the ledger keys written since the saved position, or undefined if a full comparison is
+   * required.
+   */
   keysSince(state: Getter): KeyText[] | undefined {
     const { followed, seen } = this.#saved ?? {}
     if (!followed || !seen || ledgerKeysSince(state, seen) === undefined) return undefined
@@ -83,10 +103,11 @@ export class FollowedPosition {
   }
 
   /**
-   * Call it before everything is compared, because the placements then no longer belong to the saved position.
+   * Discards the saved position. Call it before a full comparison, because the placements will then
+   * no longer correspond to that position.
    *
-   * @returns whether the state is older than the placements, for example because only `raft/` was restored from a backup.
-   * That stays true until the next {@link save}, even after a restart
+   * @returns whether the state is older than the placements, for example because only `raft/` was
+   *   restored from a backup. This stays true until the next {@link save}, even across restarts.
    */
   async forget(state: Getter): Promise<boolean> {
     const { seen, isAhead = seen !== undefined && hasLedgerLost(state, seen) } = this.#saved ?? {}
@@ -98,16 +119,21 @@ export class FollowedPosition {
     return isAhead
   }
 
-  /** Call it before contents are dropped because of this state. */
+  /**
+   * Persists the position of the given state, so that a later rollback can be detected. Call it
+   * before dropping objects based on that state.
+   */
   async beforeDropping(state: Getter): Promise<void> {
     if (this.#saved === undefined) return
     await this.#write({ ...this.#saved, seen: endOfPage(latestLedgerPage(state)) })
   }
 
   /**
-   * Keeps the position where it is while a put places contents, because the caller skips their changes meanwhile.
+   * Keeps the position from advancing while a put places objects, because the caller skips changes
+   * to those objects in the meantime.
    *
-   * @returns ends the hold. With `hasLeftWork`, it lasts until the changes that are known by then were handled
+   * @returns a function that releases the hold. If `hasLeftWork` is true, the hold lasts until the
+   *   changes known at that point have been processed.
    */
   hold(): (hasLeftWork: boolean) => void {
     const hold = { page: this.#followed, isEnded: false }
@@ -118,7 +144,10 @@ export class FollowedPosition {
     }
   }
 
-  /** Call it when the caller begins to handle all changes that it knows. @returns call it when that has succeeded */
+  /**
+   * Marks the point at which the caller starts processing all changes that it knows of.
+   * @returns a function to call once processing has succeeded, which advances the position
+   */
   begin(): () => void {
     const heard = this.#heard
     const ended = [...this.#holds].filter(({ isEnded }) => isEnded)
@@ -128,7 +157,10 @@ export class FollowedPosition {
     }
   }
 
-  /** Not synced. If it fails, the next start only has more to read. */
+  /**
+   * Saves the position without syncing it to disk. Errors are ignored, because they only make the
+   * next startup read more.
+   */
   async save(): Promise<void> {
     const [oldest] = this.#holds
     const page = oldest === undefined ? this.#followed : oldest.page

@@ -1,9 +1,9 @@
 /**
- * Claims contents that this node has from an earlier cluster.
+ * Claims the objects that this node still has from a predecessor of its cluster.
  *
- * After a cluster was recovered or rebuilt, its state doesn't know all copies on the disks of former members.
- * When such a node joins, it reports what it has. So nothing is copied again, and files are found that no other
- * node has.
+ * After a cluster has been recovered or rebuilt, its state does not know about all the copies on
+ * the disks of former members. When such a node joins, it reports what it has. This avoids copying
+ * the data again, and recovers files that no other node has.
  */
 import type { CID } from 'multiformats/cid'
 import type { AbortOptions } from '../../base/index.js'
@@ -30,8 +30,8 @@ export interface FormerContentsComponents {
 }
 
 /**
- * Claims the contents that a predecessor of this cluster had placed here. Those that this cluster doesn't know
- * stay on the disk until a person releases them.
+ * Claims the objects that a predecessor of this cluster had placed on this node. Objects unknown to
+ * this cluster stay on disk until the user releases them.
  */
 export async function claimFormerContents(
   components: FormerContentsComponents,
@@ -46,7 +46,9 @@ export async function claimFormerContents(
   }
 }
 
-/** Makes this node a holder of contents that it has on disk, if they have too few copies. */
+/**
+ * Makes this node a holder of the given objects, which it has on disk, if they have too few copies.
+ */
 export async function claimContents(
   metadata: Pick<MetadataClient, 'execute'>,
   peerId: string,
@@ -56,12 +58,15 @@ export async function claimContents(
   for (let at = 0; at < fileIds.length; ) {
     const some = fileIds.slice(at, at + CLAIMED_CONTENTS_MAX)
     const command = { type: 'claimContents' as const, peerId, fileIds: some }
-    // A command with large files ends early.
+    // A command may process only part of its batch if the files are large.
     at += (await metadata.execute(command, options)).looked
   }
 }
 
-/** @returns the contents about which the cluster decides from now on */
+/**
+ * Claims those of the given objects that the cluster knows and that are complete on this node.
+ * @returns the objects that the current cluster manages from now on
+ */
 async function claim(
   { metadata, store, placed }: FormerContentsComponents,
   peerId: string,
@@ -82,12 +87,16 @@ async function claim(
   )
   const view = await metadata.read(options)
   const own = complete.filter(({ bytes }) => isPlacedOn(view, peerId, bytes))
-  // Before they are released, so that their chunks are kept at every moment.
+  // The objects are placed before the caller releases them, so that their chunks are protected at
+  // all times.
   await placed.place(view, own, options)
   return complete
 }
 
-/** Whether this is a slice that no holder has yet. Then this node keeps it. */
+/**
+ * Checks whether an object is a slice whose holder has not fetched it yet. This node keeps such a
+ * slice.
+ */
 function isAwaitedSlice(view: View, { bytes }: CID): boolean {
   const extent = extentWith(view, bytes)
   const number = extent && sliceNumber(extent, bytes)

@@ -1,14 +1,16 @@
 /**
- * Restores erasure coded files after a cluster was rebuilt from its history.
+ * Restores erasure-coded files after a cluster has been rebuilt from its history.
  *
- * The state of the new cluster doesn't know the slices on the disks of its members. Those of one large file or segment
- * are claimed as they are, which needs no room. Small files share their slices. For these, the member with the first
- * slice that can be found acts: it stores whole copies and claims them. Then they are erasure coded again.
+ * The new cluster's state does not know about the slices on its members' disks. Slices that belong
+ * to a single large file or segment are claimed as they are, which needs no free space. Small files
+ * share their slices, so the member with the lowest-numbered available slice restores them: it
+ * stores full copies and claims those. The files are then erasure-coded again.
  *
- * Each member stores a mark for each of its slices, and the others look for these marks. The chunks of a slice wouldn't
- * do, because nodes also keep those of slices that they have only calculated or passed on, and never act for them.
+ * Each member stores a marker chunk for each of its slices, and the other members search for these
+ * markers. Searching for the slices' own chunks would not work, because nodes also keep chunks of
+ * slices that they have merely computed or forwarded, and they never restore files from those.
  *
- * The old slices stay on the disks until a person releases them.
+ * The old slices stay on disk until the user releases them.
  */
 import type { CID } from 'multiformats/cid'
 import {
@@ -75,20 +77,24 @@ interface FormerSlice {
 
 interface Work {
   clusterId: string
-  /** Protects what is stored until the cluster places it here. */
+  /** Protects newly stored chunks until the cluster places them on this node. */
   lease: Lease
   signal: AbortSignal
-  /** Set when this disk has refused a write. */
+  /** Set once a write has failed because the disk is full. */
   isFull: boolean
 }
 
-/** Memory for large files, in slabs of 4 MiB. */
+/** Memory budget for large files, as a number of 4 MiB slabs. */
 const SLABS = 2
 const STALL_MS = 15_000
 const LEASE = { ttlMs: 24 * 3600 * 1000, purpose: 'rebuild' }
 const RETRY_MS_MIN = 5_000
 const RETRY_MS_MAX = 10 * 60 * 1000
 
+/**
+ * Service that restores erasure-coded files from the slices that an earlier cluster left on this
+ * node.
+ */
 export class FormerSlices implements Part {
   readonly serviceId = 'former-slices'
   readonly #components: FormerSlicesComponents
@@ -98,11 +104,11 @@ export class FormerSlices implements Part {
   readonly #fetcher: Fetcher
   readonly #running = new RunningOperations()
   readonly #worker: PacedWorker
-  /** Slices whose files the cluster has again. By the text of the CID. */
+  /** Formatted CIDs of the slices whose files have been restored to the cluster. */
   readonly #done = new Set<string>()
-  /** True if files are still missing because this node had no room at its last attempt. */
+  /** True if files are still missing because this node ran out of space during its last attempt. */
   lacksRoom = false
-  /** True while this node may have slices whose files are still missing. */
+  /** True while this node may have slices whose files have not been restored yet. */
   isRestoring = false
 
   constructor(components: FormerSlicesComponents, { peerId }: { peerId: string }) {
@@ -114,7 +120,8 @@ export class FormerSlices implements Part {
     this.#worker = new PacedWorker(context, (signal) => this.#look(signal), {
       name: 'former-slices',
       follow: () => [
-        // This node has joined another cluster.
+        // Called when the state is replaced, for example because this node has joined another
+        // cluster.
         components.metadata.onApplied(() => {
           this.#done.clear()
           this.isRestoring = true
@@ -128,18 +135,23 @@ export class FormerSlices implements Part {
     })
   }
 
+  /** Starts searching for slices from earlier clusters in the background. */
   async start(): Promise<void> {
     this.isRestoring = true
     this.#worker.start()
   }
 
+  /** Stops the worker, cancels running fetches and releases their buffers. */
   async stop(): Promise<void> {
     await this.#worker.stop()
     await this.#running.stop()
     this.#slabs.close()
   }
 
-  /** @throws RESOURCE_EXHAUSTED or UNAVAILABLE if something is left to do */
+  /**
+   * Tries to restore the files of all remaining slices.
+   * @throws RESOURCE_EXHAUSTED or UNAVAILABLE if some files could not be restored yet
+   */
   async #look(signal: AbortSignal): Promise<undefined> {
     const { metadata, references } = this.#components
     const cluster = readCluster(await metadata.read({ stale: true, signal }))
@@ -165,7 +177,10 @@ export class FormerSlices implements Part {
     throw new DpsError('UNAVAILABLE', `${what} wait for other members`)
   }
 
-  /** Stores the marks for a day, in place of the earlier ones. @returns false if there is no room for them */
+  /**
+   * Stores the markers for the given slices under a one-day lease, replacing any earlier markers.
+   * @returns false if there is not enough free space for them
+   */
   async #mark(
     slices: readonly FormerSlice[],
     clusterId: string,
@@ -176,7 +191,8 @@ export class FormerSlices implements Part {
     const marks = slices.map(({ name }) => markOf(clusterId, name))
     try {
       const lease = await references.openLease(LEASE)
-      // At once, because an open lease keeps everything that is stored meanwhile.
+      // The lease is suspended immediately, because an open lease protects everything that is
+      // stored while it is open.
       await store.put(marks, { lease, signal }).finally(() => lease.suspend())
       for (const each of earlier) await each.release()
       return true
@@ -213,7 +229,9 @@ export class FormerSlices implements Part {
     return isDone
   }
 
-  /** Returns undefined if this content is not a slice. */
+  /**
+   * Returns the name of the slice with the given CID, or undefined if the object is not a slice.
+   */
   async #nameOf(cid: CID, signal: AbortSignal): Promise<SliceName | undefined> {
     if (kindOf(cid) === 'chunk') return undefined
     const load = async (block: CID) => {
@@ -231,7 +249,11 @@ export class FormerSlices implements Part {
     return undefined
   }
 
-  /** @returns true if the cluster has all files of this extent again */
+  /**
+   * Restores the missing files of the extent that a slice belongs to, unless another member is
+   * responsible for it.
+   * @returns true if the cluster has all files of the extent again
+   */
   async #restore(slice: CID, name: SliceName, work: Work): Promise<boolean> {
     const { signal } = work
     const coding = { slices: [slice.bytes] }
@@ -251,7 +273,10 @@ export class FormerSlices implements Part {
     }
   }
 
-  /** @returns false if connected members have too few slices */
+  /**
+   * Claims the existing slices of a single large file or segment for the members that have them.
+   * @returns false if the connected members have too few slices
+   */
   async #claimSlices(cid: CID, extent: SlicedExtent, work: Work): Promise<boolean> {
     const { metadata, network } = this.#components
     const { clusterId, signal } = work
@@ -259,7 +284,7 @@ export class FormerSlices implements Part {
     const names = Array.from({ length: sliceCount(map.code) }, (_, slice) => ({ ...name, slice }))
     const slices = await Promise.all(names.map((each) => buildSlice(map, encoded, each, () => {})))
     const marks = names.map((each) => cidOf('chunk', markOf(clusterId, each).digest))
-    // A mark may outlast its slice.
+    // Both are checked, because a marker may outlive its slice.
     const [marked, stored] = await Promise.all([
       network.membersWith(marks, { signal }),
       network.membersWith(
@@ -270,7 +295,8 @@ export class FormerSlices implements Part {
     const holders = names.map(({ slice }): PlacedHolder => {
       const other = marked[slice]!.find((peerId) => stored[slice]!.includes(peerId))
       const peerId = slice === name.slice ? this.#peerId : other
-      // The leader moves it to a node of its own as soon as there is one.
+      // The missing slice is assigned to this node for now. The leader moves it to a separate node
+      // as soon as one is available.
       if (peerId === undefined) return { peerId: this.#peerId, state: 'pending' }
       return { peerId, state: 'confirmed' }
     })
@@ -283,7 +309,7 @@ export class FormerSlices implements Part {
     return true
   }
 
-  /** Whether a connected member has an earlier slice of this extent. */
+  /** Checks whether a connected member has a lower-numbered slice of the same extent. */
   async #isWithOther({ id, slice }: SliceName, { clusterId, signal }: Work): Promise<boolean> {
     const before = Array.from({ length: slice }, (_, number) =>
       cidOf('chunk', markOf(clusterId, { id, slice: number }).digest),
@@ -292,7 +318,7 @@ export class FormerSlices implements Part {
     return members.some((peerIds) => peerIds.length > 0)
   }
 
-  /** Stores a whole copy of the file, and makes this node its holder. */
+  /** Stores a full copy of a file and makes this node its holder. */
   async #restoreFile(cid: CID, extent: SlicedExtent, { lease, signal }: Work): Promise<void> {
     const { metadata, network, placementSync, store } = this.#components
     const others = network.openSession(cid, { timeoutMs: STALL_MS, membersOnly: true })
@@ -320,13 +346,16 @@ export class FormerSlices implements Part {
   }
 }
 
-/** The chunk by which a member shows that it has this slice, and restores its files for this cluster. */
+/**
+ * Returns the marker chunk with which a member signals that it has the given slice and will restore
+ * its files for this cluster.
+ */
 function markOf(clusterId: string, { id, slice }: SliceName): NewChunk {
   const bytes = Buffer.from(`slice ${slice} of ${id}, for ${clusterId}`)
   return { digest: sha256(bytes), kind: 'chunk', bytes }
 }
 
-/** Whether the extent has all blocks of this content, and no other bytes. */
+/** Checks whether an extent contains all blocks of the given object and nothing else. */
 async function isAllOf(
   extent: SlicedExtent,
   cid: CID,
@@ -347,7 +376,7 @@ async function isAllOf(
   }
 }
 
-/** Whether the cluster lists a file that no node has. */
+/** Checks whether the cluster lists a file that is neither on a node nor in a vault. */
 function isMissing(view: View, { bytes }: CID): boolean {
   const content = contentOf(view, bytes)
   return content !== undefined && content.vault === undefined && copiesCount(view, bytes) === 0

@@ -1,15 +1,25 @@
 /**
- * Completes the contents that the cluster has placed on this node.
+ * Fetches the missing data of the objects that the cluster has placed on this node.
  *
- * `PlacementSync` compares the replicated state with the disk and notes which contents are incomplete: the
- * node was made a holder, or its disk was replaced or is damaged. This worker fetches what is
- * missing from other members, and tells `PlacementSync` when a content is complete. Private contents are
- * never requested from peers outside of the cluster.
+ * `PlacementSync` compares the replicated state with the disk and records which objects are
+ * incomplete, either because this node has just become a holder or because its disk was replaced or
+ * corrupted. This worker pages through that list and fetches the missing chunks from other members,
+ * starting within each page with the objects that have the fewest sources. A slice that no member
+ * can send is reconstructed from the other slices. Once a minute, the worker also replaces chunks
+ * that reads have found to be corrupt.
  *
- * It runs at full speed, unless the requests of users become slow.
+ * The worker maintains these invariants:
  *
- * Nothing has to be resumed after a crash, because the stored chunks are found again. Contents that
- * nobody can send now are reported, and tried again later, when a member connects, and when they are put again.
+ * - An object is recorded as complete, and its extent confirmed to the cluster, only after a store
+ *   barrier has made its chunks durable. A lease protects the chunks until then.
+ * - If a confirmed copy turns out to be incomplete, the worker withdraws the confirmation, so that
+ *   the cluster stops counting the copy.
+ * - Private objects are never requested from peers outside the cluster.
+ *
+ * The worker runs at full speed unless user requests become slow. It has no progress of its own to
+ * persist, because after a crash it finds the chunks that are already stored. Objects that no peer
+ * can currently send are reported as problems. They are retried with exponential backoff, and
+ * immediately when a member connects or the object is stored again.
  */
 import type { CID } from 'multiformats/cid'
 import {
@@ -55,24 +65,39 @@ import type { PlacementSync } from './placement-sync.js'
 import { rebuildSlice } from './rebuild-slice.js'
 import { SliceCheck } from './slice-check.js'
 
-/** Contents that are looked up and requested together. Members are asked once for all of them. */
+/**
+ * Number of objects that are looked up and requested as one batch. Each member is queried once per
+ * batch.
+ */
 const PAGE = 256
-/** Contents fetched at the same time, to hide the round trips of small files. */
+/** Number of objects fetched concurrently, which hides the round-trip latency of small files. */
 const CONTENTS_AT_ONCE = 8
-/** Contents that are looked for at the same time on this disk. Their lookups share calls of the database. */
+/**
+ * Number of objects looked up concurrently on the local disk, so that their lookups can share
+ * database calls.
+ */
 const LOOKUPS_AT_ONCE = 64
-/** Memory for large files, in slabs of 4 MiB. Separate, so that no user's get waits for it. */
+/**
+ * Memory budget for large files, as a number of 4 MiB slabs. The pool is separate so that user
+ * downloads never wait for it.
+ */
 const SLABS = 6
-/** A content is given up for now when no peer sends a byte for this long. */
+/**
+ * Idle timeout of a fetch. If no peer sends any data for this long, the object is skipped and
+ * retried later.
+ */
 const STALL_MS = 15_000
 const LEASE_TTL_MS = 3600 * 1000
 const RETRY_MS_MIN = 5_000
 const RETRY_MS_MAX = 10 * 60 * 1000
-/** An extent is confirmed again after this time if it had changed meanwhile. */
+/** Delay before retrying the confirmation of an extent that changed concurrently. */
 const CONFIRM_AGAIN_MS = 1_000
-/** Damaged chunks, and extents that have become complete, are looked for at this interval. */
+/** Interval between checks for corrupt chunks and for extents that have become complete. */
 const CHECK_MS = 60_000
-/** Contents whose failures are remembered. Beyond this number, they are tried again at each step. */
+/**
+ * Maximum number of objects whose failed fetches are remembered. Any others are retried at every
+ * step, without backoff.
+ */
 const FAILURES_MAX = 10_000
 
 export interface HolderFetchComponents {
@@ -91,16 +116,19 @@ export interface HolderFetchComponents {
   >
   store: Pick<ChunkStore, 'put' | 'barrier' | 'has' | 'get' | 'stats' | 'damaged'>
   hashes: HashPool
-  /** Called with the number of bytes that were fetched to complete a file of the cluster. */
+  /** Called with the number of bytes fetched to complete one of the cluster's files. */
   onStored?(bytes: number): void
   network: FilesNetwork
   userDelays?: Pick<UserDelays, 'rest'>
   log: Log
 }
 
-/** Incomplete files that are reported one by one. */
+/** Maximum number of incomplete files that are reported individually. */
 const NAMED_MAX = 3
-/** In a namespace with more files they are reported by their CIDs, because finding a path reads all entries. */
+/**
+ * Maximum number of files in a namespace for which paths are looked up. In a larger one, incomplete
+ * files are reported by CID, because finding a path reads all entries.
+ */
 const SEARCHED_FILES_MAX = 20_000
 
 interface Incomplete {
@@ -109,12 +137,15 @@ interface Incomplete {
 }
 
 interface Failure extends Incomplete {
-  /** Paths in the namespace; undefined until they were looked up, for the few that are reported. */
+  /**
+   * Paths of the object in the namespace. Undefined until they are looked up, which happens only
+   * for the few reported failures.
+   */
   paths?: string[]
-  /** True if the namespace is too large to look them up. */
+  /** True if the paths were not looked up because the namespace is too large. */
   isUnsearched?: boolean
   attempts: number
-  /** Not tried again before this time, unless a member connects. */
+  /** Monotonic time of the next retry. The retry comes earlier if a member connects. */
   againAtMs: number
 }
 
@@ -122,12 +153,16 @@ interface Page {
   view: View
   lease: Lease
   signal: AbortSignal
-  /** Contents that are complete, and not yet noted as such. */
+  /** Objects that are complete but have not been recorded as complete yet. */
   complete: CID[]
-  /** Notes them, one batch after the other. */
+  /** Promise chain that records the completed objects, one batch at a time. */
   noting: Promise<void>
 }
 
+/**
+ * Service that fetches or reconstructs whatever is missing from this node's copies, and confirms
+ * them to the cluster.
+ */
 export class HolderFetch implements Part {
   readonly serviceId = 'holder-fetch'
   readonly #components: HolderFetchComponents
@@ -137,15 +172,18 @@ export class HolderFetch implements Part {
   readonly #slabs = new SlabPool({ slabBytes: SLAB_BYTES, slabs: SLABS })
   readonly #running = new RunningOperations()
   readonly #worker: PacedWorker
-  /** By the key of the content in the state. */
+  /** Failed fetches, indexed by the object's key in the replicated state. */
   readonly #failures = new Map<KeyText, Failure>()
   /** True if the last fetch failed because the disk is full. */
   #lacksRoom = false
   readonly #confirmations: Confirmations
   readonly #sliceCheck: SliceCheck
-  /** When to look for damaged chunks next. */
+  /** Monotonic time of the next check for corrupt chunks. */
   #damagedAtMs = Number.NEGATIVE_INFINITY
-  /** For each damaged chunk, by the key of its digest: at how many checks in a row no member had it. */
+  /**
+   * Number of consecutive checks in which no member had a replacement for a corrupt chunk, keyed by
+   * the chunk's digest.
+   */
   #unreplaced = new Map<string, number>()
   #onUnreplaced = () => {}
 
@@ -180,22 +218,30 @@ export class HolderFetch implements Part {
     })
   }
 
+  /** Starts fetching incomplete objects in the background. */
   async start(): Promise<void> {
     this.#worker.start()
   }
 
+  /** Stops the worker, cancels running fetches and releases their buffers. */
   async stop(): Promise<void> {
     await this.#worker.stop()
     await this.#running.stop()
     this.#slabs.close()
   }
 
-  /** @param listener is called when no member has had a damaged chunk for a minute, once for each chunk at most */
+  /**
+   * Sets the listener that is called when no member has had a replacement for a corrupt chunk for a
+   * minute. It is called at most once per chunk.
+   */
   onUnreplaced(listener: () => void): void {
     this.#onUnreplaced = listener
   }
 
-  /** Reports files that must be here and that nobody could send at the last attempt. */
+  /**
+   * Reports the files that should be on this node but that no peer could send during the last
+   * attempt.
+   */
   problems({ isAlone = false } = {}): { message: string; hint: string }[] {
     if (this.#lacksRoom && this.#failures.size > 0) {
       const message = `this node has no room for its copies of some files (${this.#failures.size})`
@@ -206,7 +252,7 @@ export class HolderFetch implements Part {
       : 'start the nodes that have them; see: dps-node cluster status'
     const named = [...this.#failures.values()].slice(0, NAMED_MAX)
     const problems = named.flatMap(({ cid, missing, paths, isUnsearched }) => {
-      // Reported in a moment, when its paths are known.
+      // The failure is reported shortly, once its paths have been looked up.
       if (paths === undefined) return []
       const what = `${paths[0] ?? formatCid(cid)} is incomplete on this node`
       const message = `${what}: no connected member has ${missingText(missing)}`
@@ -219,8 +265,10 @@ export class HolderFetch implements Part {
   }
 
   /**
-   * The file ids of the contents that this node has lost as their last holder; `past` if no current file has them. The
-   * state doesn't show this: a last holder stays confirmed, so that the other files of its extent still get their copies.
+   * Returns the ids of the objects that this node has lost while being their last holder. Objects
+   * that no current file references are listed under `past`. The replicated state does not show
+   * these losses, because a last holder stays confirmed so that the other files in its extent still
+   * get replicated.
    */
   async lostContents(): Promise<{ current: Uint8Array[]; past: Uint8Array[] }> {
     const found = { current: [] as Uint8Array[], past: [] as Uint8Array[] }
@@ -239,8 +287,9 @@ export class HolderFetch implements Part {
   }
 
   /**
-   * Finds the contents that were put again since their last attempt, and makes them due. To stay cheap, it looks only
-   * at those of which a missing block is here now.
+   * Finds the objects that have been stored again since their last failed fetch, and schedules them
+   * for an immediate retry. To stay cheap, it examines only objects for which a previously missing
+   * block is now present.
    */
   async #returned(failures: readonly Failure[]): Promise<Set<Failure>> {
     const { store } = this.#components
@@ -262,10 +311,11 @@ export class HolderFetch implements Part {
   }
 
   /**
-   * Calculates the missing chunks of a slice now. Asking peers for them would only end with a timeout.
+   * Reconstructs the missing chunks of a slice immediately. No peer has these chunks, so requesting
+   * them would only time out.
    *
-   * @returns false if the content is not a slice
-   * @throws DATA_LOSS or UNAVAILABLE if too few other slices can be read
+   * @returns false if the object is not a slice
+   * @throws DATA_LOSS or UNAVAILABLE if too few of the other slices are readable
    */
   async repairSlice(
     cid: CID,
@@ -283,7 +333,10 @@ export class HolderFetch implements Part {
     }
   }
 
-  /** A content whose record changes may have been put again on another node, which doesn't keep its chunks for long. */
+  /**
+   * Retries the failed objects whose records have changed. Such an object may have been stored
+   * again on another node, which will not keep its chunks for long.
+   */
   #retryChanged(keys: readonly KeyText[]): void {
     for (const key of keys) {
       const failure = this.#failures.get(key)
@@ -301,7 +354,7 @@ export class HolderFetch implements Part {
       this.#damagedAtMs = startedMs + CHECK_MS
     }
     const { references } = this.#components
-    /** Failures whose contents must still be here. */
+    /** Keys of the failed objects that are still listed as incomplete on this node. */
     const left = new Set<string>()
     let after: CID | undefined
     while (true) {
@@ -335,7 +388,8 @@ export class HolderFetch implements Part {
     const page: Page = { view, lease, signal, complete: [], noting: Promise.resolve() }
     try {
       const lacking: { cid: CID; missing: Missing }[] = []
-      // A content that this replica doesn't place here was released, or the replica is behind.
+      // If the local replica does not place an object on this node, either the object was released
+      // or the replica is lagging.
       const placed = cids.filter((cid) => isPlacedOn(view, this.#peerId, cid.bytes))
       await forEachConcurrently(LOOKUPS_AT_ONCE, placed, async (cid) => {
         const missing = await missingOf(cid, this.#components.store, { lease, signal })
@@ -343,12 +397,12 @@ export class HolderFetch implements Part {
         else lacking.push({ cid, missing })
       })
       const lost = lacking.map(({ cid }) => cid)
-      // Without a majority the cluster can't note it now, but the files can be fetched.
+      // The withdrawal fails without a quorum, but the files can still be fetched.
       const withdrawn = this.#confirmations.withdraw(view, lost, { signal }).catch((err) => {
         this.#log.debug({ err }, 'could not report that files are incomplete here')
       })
       const members = await network.membersWith(lost, { signal })
-      // The fewer copies there are, the sooner one is made.
+      // Objects with the fewest copies are fetched first.
       const order = lacking
         .map((each, i) => ({ ...each, from: sourcesOf(view, each.cid, members[i]!) }))
         .filter(({ cid }) => !this.#confirmations.isLeaving(view, cid))
@@ -376,14 +430,17 @@ export class HolderFetch implements Part {
     }
     const { store, placementSync } = this.#components
     const left = mayBeFound ? await missingOf(cid, store, { lease, signal }) : undefined
-    // The next attempt continues with the chunks that have arrived.
+    // Keep the chunks that have arrived, so that the next attempt can resume from them.
     if (left?.isRoot === false) {
       await placementSync.place([cid], lease, view.appliedIndex, { isComplete: false })
     }
     this.#failed(cid, left ?? missing)
   }
 
-  /** @returns whether the content is complete now */
+  /**
+   * Fetches the missing chunks of an object from peers.
+   * @returns whether the object is now complete
+   */
   async #fetch(cid: CID, from: string | undefined, page: Page): Promise<boolean> {
     const { view, signal, lease } = page
     const session = this.#components.network.openSession(cid, {
@@ -407,7 +464,10 @@ export class HolderFetch implements Part {
     }
   }
 
-  /** Calculates a slice that no node can send. Returns false if that fails, or if the content is no slice. */
+  /**
+   * Reconstructs a slice that no node can send. Returns false if that fails or the object is not a
+   * slice.
+   */
   async #rebuild(cid: CID, { view, lease, signal }: Page): Promise<boolean> {
     try {
       const isRebuilt = await rebuildSlice(this.#components, view, cid, { lease, signal })
@@ -421,11 +481,14 @@ export class HolderFetch implements Part {
     }
   }
 
-  /** Contents that are completed while a batch is noted go into the next one. */
+  /**
+   * Queues an object to be recorded as complete. Objects that finish while a batch is being
+   * recorded go into the next batch.
+   */
   #completed(cid: CID, page: Page): void {
     page.complete.push(cid)
     page.noting = page.noting.then(() => this.#noteComplete(page))
-    // Reported at the end of the page.
+    // A failure is reported at the end of the page, where this promise is awaited.
     page.noting.catch(() => {})
   }
 
@@ -448,7 +511,7 @@ export class HolderFetch implements Part {
     this.#failures.set(key, { ...before, cid, missing, attempts, againAtMs })
   }
 
-  /** Looks up a path of each reported file. */
+  /** Looks up one path for each failed file that is reported individually. */
   async #findPaths(signal: AbortSignal): Promise<void> {
     const failures = [...this.#failures.values()].slice(0, NAMED_MAX)
     if (failures.every(({ paths }) => paths !== undefined)) return
@@ -462,7 +525,7 @@ export class HolderFetch implements Part {
     }
   }
 
-  /** Fetches damaged chunks from members. They are found when they are read. */
+  /** Fetches replacements from other members for the chunks that reads have found to be corrupt. */
   async #replaceDamaged(signal: AbortSignal): Promise<void> {
     const { store, network } = this.#components
     const unreplaced = new Map<string, number>()
@@ -488,17 +551,18 @@ export class HolderFetch implements Part {
         session.close()
       }
     }
-    // Otherwise a power cut could undo the repair.
+    // Without a barrier, a power cut could undo the repair.
     if (isReplaced) await store.barrier({ signal })
     this.#unreplaced = unreplaced
-    // At the first check, the members may not have been connected yet.
+    // The listener waits for the second check, because the members may not have been connected yet
+    // during the first.
     if ([...unreplaced.values()].includes(2)) this.#onUnreplaced()
     if (unreplaced.size > 0) await this.#noteDamagedSlices(signal)
   }
 
   /**
-   * Marks damaged slices as incomplete, so that this node calculates them again. No other node has their
-   * chunks.
+   * Marks corrupt slices as incomplete, so that this node reconstructs them. They cannot be
+   * fetched, because no other node has their chunks.
    */
   async #noteDamagedSlices(signal: AbortSignal): Promise<void> {
     const { metadata, placementSync } = this.#components
@@ -509,9 +573,10 @@ export class HolderFetch implements Part {
 }
 
 /**
- * The members from which a content can be fetched.
+ * Returns the members from which an object can be fetched.
  *
- * @param members those that have its first block. A node that has lost a slice may still have this block
+ * @param members the members that have its root block. A node that has lost a slice may still have
+ *   that block.
  */
 function sourcesOf(view: View, { bytes }: CID, members: string[]): string[] {
   if (!isSlice(view, bytes)) return members
@@ -519,8 +584,9 @@ function sourcesOf(view: View, { bytes }: CID, members: string[]): string[] {
 }
 
 /**
- * The worker stores each piece before it fetches further ones. So a pause after each piece slows all of its work. It
- * doesn't wait for a vault to make room, because its lease would keep what has moved there.
+ * Wraps the store so that each put pauses while user requests are slow. The worker stores each
+ * piece before fetching more, so this throttles all of its work. The puts don't wait for a vault to
+ * free up space, because the worker's lease would protect the data that has moved there.
  */
 function restingStore({
   store,

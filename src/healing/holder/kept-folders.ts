@@ -1,10 +1,19 @@
 /**
- * Keeps folders of the cluster on this node, so that they can be read without any other node.
+ * Keeps local copies of selected cluster folders, so that they can be read without any other node.
  *
- * A person chooses the folders. This worker follows the changes of the namespace: it fetches new files, and releases
- * files that are no longer in such a folder. These copies don't count for the health of the cluster.
+ * The user chooses the folders. This worker follows the namespace's change feed, fetches new files,
+ * and releases files that are no longer in a kept folder. A file is marked as kept only after all
+ * its chunks are durable. These copies do not count towards the cluster's redundancy.
  *
- * The last complete look at large folders is saved. So a start reads only the subfolders that have changed since.
+ * There are two kinds of step. An incremental step fetches only the files at changed paths, so new
+ * files arrive quickly. A full scan walks all kept folders, and is the only step that recounts and
+ * releases files. Because full scans of large folders are expensive, they are limited to a small
+ * fraction of the time.
+ *
+ * The result of a full scan is saved if the folders are large and no file is missing, so that
+ * startup only has to read the subfolders that have changed since. A saved scan is used only if the
+ * folder still has the same id and the state has not been rolled back. Otherwise startup falls back
+ * to a full scan.
  */
 
 import type { CID } from 'multiformats/cid'
@@ -63,7 +72,10 @@ export interface KeptFoldersComponents {
   store: Pick<ChunkStore, 'put' | 'barrier' | 'has' | 'get' | 'stats'>
   hashes: HashPool
   network: FilesNetwork
-  /** Remembers the chosen folders by their paths. The value is empty, or a {@link Look} as JSON. */
+  /**
+   * Persists the kept folders, keyed by path. Each value is either empty or a {@link Look} encoded
+   * as JSON.
+   */
   table: Pick<Table, 'put' | 'del' | 'iterator'>
   log: Log
 }
@@ -72,21 +84,27 @@ export interface KeptFolder {
   path: string
   files: number
   sizeBytes: number
-  /** Files that are not here yet. */
+  /** Number of files that have not been fetched to this node yet. */
   missingFiles: number
-  /** True while the node looks for files and fetches them. */
+  /** True while the node is scanning the folder or fetching its files. */
   isBusy: boolean
 }
 
-/** What a look has found in a folder of which no file was missing. */
+/** Saved result of a full scan of a folder in which no file was missing. */
 interface Look {
-  /** Milliseconds since the epoch. */
+  /** Time of the scan, in milliseconds since the Unix epoch. */
   atMs: number
-  /** Of the state when it began, with the id and the version of the folder then. Both are 0 if there was none. */
+  /**
+   * Log position of the state when the scan started. `id` and `version` are those of the folder at
+   * that time, or 0 if it did not exist.
+   */
   position: EpochPosition
   id: number
   version: number
-  /** The ids of the folders that it has read. Versions don't tell that another one has come out of the trash. */
+  /**
+   * Ids of the folders that the scan read. They are needed because versions do not reveal that a
+   * folder was restored from the trash.
+   */
   folders: number[]
   files: number
   sizeBytes: number
@@ -102,22 +120,26 @@ const FILES_AT_ONCE = 8
 const STALL_MS = 15_000
 const LEASE_TTL_MS = 3600_000
 const RETRY_MS = 30_000
-/** Several changes are looked at together. */
+/** Delay after a change, so that several changes are processed together. */
 const QUIET_MS = 200
-/** Looking at whole folders takes at most this part of the time. In between, only changed paths are looked at. */
+/** Maximum fraction of time spent on full scans. Between them, only changed paths are checked. */
 const SHARE = 0.01
-/** Folders with so few files together are looked at after each change. */
+/** Total number of files up to which the kept folders are fully rescanned after every change. */
 const SMALL_FILES_MAX = 2_000
-/** After more changed paths, the whole folders are looked at. */
+/** Number of changed paths above which a full scan replaces the incremental update. */
 const CHANGED_MAX = 10_000
-/** If saved folders have changed, they are looked at when the start is long over. */
+/**
+ * Delay before a full scan of saved folders that have changed, so that the scan does not slow down
+ * startup.
+ */
 const LOOK_FIRST_MS = 10 * 60_000
-/** After this time, unchanged ones are too, as a check. */
+/** Age after which a saved scan is repeated as a check, even if the folder has not changed. */
 const CHECK_MS = 30 * DAY_MS
 
 const NO_LOOK = new Uint8Array(0)
 const UNKNOWN = { files: 0, sizeBytes: 0, missingFiles: 0, isBusy: true }
 
+/** Service that keeps complete local copies of the cluster folders that the user has chosen. */
 export class KeptFolders implements Part {
   readonly serviceId = 'kept-folders'
   readonly #components: KeptFoldersComponents
@@ -127,17 +149,21 @@ export class KeptFolders implements Part {
   readonly #running = new RunningOperations()
   readonly #worker: PacedWorker
   readonly #folders = new Map<string, KeptFolder | undefined>()
-  /** As they are saved. */
+  /** In-memory copy of the saved scans, keyed by folder path. */
   readonly #looks = new Map<string, Look>()
   readonly #writes = new SerialQueue()
   readonly #stopping = new AbortController()
   #following: Promise<void> | undefined
   #waiting: (() => void)[] = []
-  /** The paths that have changed since the last look. */
+  /** Paths that have changed since the last step. */
   #changed = new Set<string>()
-  /** True if changes may have been missed: before the feed was followed. */
+  /**
+   * True if changes may have been missed because they happened before the feed was being followed.
+   */
   #hasGap = true
-  /** The monotonic time from which on the whole folders may be looked at again. Infinity while the saved looks hold. */
+  /**
+   * Earliest monotonic time for the next full scan. Infinity while the saved scans are still valid.
+   */
   #lookAtMs = 0
 
   constructor(components: KeptFoldersComponents) {
@@ -152,6 +178,10 @@ export class KeptFolders implements Part {
     })
   }
 
+  /**
+   * Loads the kept folders and their saved scans, and starts following changes if there are any
+   * folders.
+   */
   async start(): Promise<void> {
     for await (const [path, value] of this.#components.table.iterator({})) {
       this.#folders.set(path, undefined)
@@ -161,7 +191,10 @@ export class KeptFolders implements Part {
     if (this.#folders.size > 0) this.#begin(Infinity)
   }
 
-  /** Without a chosen folder, nothing runs. */
+  /**
+   * Starts the change feed and the worker. It is called only once a folder is kept, so nothing runs
+   * on other nodes.
+   */
   #begin(lookAtMs = 0): void {
     this.#following ??= this.#follow(this.#stopping.signal).catch((err) => {
       if (!this.#stopping.signal.aborted) this.#log.warn({ err }, 'stopped following changes')
@@ -171,6 +204,7 @@ export class KeptFolders implements Part {
     this.#worker.wake()
   }
 
+  /** Stops following changes and cancels running fetches. */
   async stop(): Promise<void> {
     this.#stopping.abort(new DpsError('CANCELLED', 'the node is stopping'))
     await this.#following
@@ -180,10 +214,11 @@ export class KeptFolders implements Part {
   }
 
   /**
-   * Yields the progress until this node has tried to fetch all files of the folder. It goes on if the caller stops,
-   * and tries again later what could not be fetched.
+   * Starts keeping a folder, and yields the progress until this node has tried to fetch all its
+   * files. Fetching continues if the caller stops listening, and files that could not be fetched
+   * are retried later.
    *
-   * @throws NOT_FOUND if there is no such path
+   * @throws NOT_FOUND if the path doesn't exist
    */
   async *add(path: string, { signal }: AbortOptions = {}): AsyncGenerator<KeptFolder> {
     statEntry(await this.#components.metadata.read({ ...(signal && { signal }) }), placeOf(path))
@@ -206,14 +241,14 @@ export class KeptFolders implements Part {
   }
 
   /**
-   * Stops keeping a folder. Its files stay on the disk until the next garbage collection.
+   * Stops keeping a folder. Its files stay on disk until the next garbage collection.
    *
-   * @returns false if the folder was not kept
+   * @returns false if the folder was not being kept
    */
   async remove(path: string, { signal }: AbortOptions = {}): Promise<boolean> {
     signal?.throwIfAborted()
     const wasKept = await this.#writes.run(async () => {
-      // So that its files are released also after a crash.
+      // Discarding the saved scans ensures that the folder's files are released even after a crash.
       if (this.#folders.has(path)) await this.#forgetLooks()
       await this.#components.table.del(path)
       return this.#folders.delete(path)
@@ -223,6 +258,10 @@ export class KeptFolders implements Part {
     return wasKept
   }
 
+  /**
+   * Lists the kept folders with their progress. A folder that has not been scanned yet is reported
+   * as busy.
+   */
   async list({ signal }: AbortOptions = {}): Promise<KeptFolder[]> {
     signal?.throwIfAborted()
     return [...this.#folders].map(([path, folder]) => {
@@ -236,7 +275,8 @@ export class KeptFolders implements Part {
     for await (const { isReset, changes } of this.#components.feed.read({ signal, seenAs })) {
       const paths = changes.flatMap((change) => this.#keptPathsOf(change))
       if (!isReset && paths.length === 0) continue
-      // After a later reset, a damaged state may have been replaced by one with the same versions.
+      // Any later reset forces a full scan, because a corrupt state may have been replaced by one
+      // with the same versions.
       if (isReset && isFirst) this.#hasGap = true
       else if (isReset || this.#changed.size >= CHANGED_MAX) this.#lookAtMs = 0
       else for (const path of paths) this.#changed.add(path)
@@ -245,7 +285,7 @@ export class KeptFolders implements Part {
     }
   }
 
-  /** The paths in kept folders that a change concerns. */
+  /** Returns the paths within kept folders that are affected by a change. */
   #keptPathsOf({ path, from = path }: Change): string[] {
     return [...this.#folders.keys()].flatMap((folder) =>
       [path, from].flatMap((each) => {
@@ -255,7 +295,10 @@ export class KeptFolders implements Part {
     )
   }
 
-  /** New files are fetched at once. Counting and releasing need a look at the whole folders, so they may have to wait. */
+  /**
+   * Fetches new files immediately. Counting and releasing files require a full scan, so they may be
+   * deferred.
+   */
   async #step(signal: AbortSignal): Promise<number | undefined> {
     if (this.#hasGap) await this.#closeGap(signal)
     if (this.#lookAtMs === Infinity) {
@@ -272,14 +315,17 @@ export class KeptFolders implements Part {
     try {
       isComplete = await this.#fetchChanged(view, changed, { lease, signal })
     } finally {
-      // That look tries them again.
+      // Schedule a full scan, which retries the files that failed.
       if (!isComplete) this.#lookAtMs = Math.min(this.#lookAtMs, performance.now() + RETRY_MS)
       await lease.release()
     }
     return Math.max(1, this.#lookAtMs - performance.now())
   }
 
-  /** Finds the paths that have changed since the saved looks, or asks for a new look. */
+  /**
+   * Finds the paths that have changed since the saved scans, or requests a full scan if that is not
+   * possible.
+   */
   async #closeGap(signal: AbortSignal): Promise<void> {
     const view = await this.#components.metadata.read({ stale: true, signal })
     this.#hasGap = false
@@ -301,7 +347,8 @@ export class KeptFolders implements Part {
         if (this.#lookAtMs === 0) return
       }
     } catch {
-      // For example, a folder was removed while it was listed.
+      // Fall back to a full scan. This happens, for example, if a folder is deleted while it is
+      // being listed.
       signal.throwIfAborted()
       this.#lookAtMs = 0
       return
@@ -313,7 +360,10 @@ export class KeptFolders implements Part {
     if (isDue) this.#lookAtMs = Math.min(this.#lookAtMs, performance.now() + LOOK_FIRST_MS)
   }
 
-  /** The files at these paths are reported as missing until they are here. @returns whether all of them are */
+  /**
+   * Fetches the files at the changed paths, and reports them as missing until they have arrived.
+   * @returns whether all of them were fetched
+   */
   async #fetchChanged(
     view: View,
     changed: ReadonlySet<string>,
@@ -321,7 +371,7 @@ export class KeptFolders implements Part {
   ): Promise<boolean> {
     const report = (path: string, more: number, isBusy: boolean) => {
       const folder = this.#folders.get(path)
-      // A folder that was just added waits for a look.
+      // A folder that was just added has no counts until its first full scan.
       if (folder === undefined) return
       const missingFiles = Math.max(0, folder.missingFiles + more)
       this.#report({ ...folder, files: Math.max(folder.files, missingFiles), missingFiles, isBusy })
@@ -346,14 +396,17 @@ export class KeptFolders implements Part {
           report(folder, -1, true)
         })
       }
-      // Equal files were counted each, and fetched once.
+      // Corrects the count, because identical files were counted separately but fetched only once.
       report(folder, failed - missing, false)
       isComplete &&= failed === 0
     }
     return isComplete
   }
 
-  /** @returns the number of files that are still missing */
+  /**
+   * Fetches the files at or below a path that are not kept yet.
+   * @returns the number of files that are still missing
+   */
   async #fetchBelow(
     view: View,
     path: string,
@@ -383,7 +436,7 @@ export class KeptFolders implements Part {
     const lease = await references.openLease({ ttlMs: LEASE_TTL_MS, purpose: 'keep' })
     let missing = 0
     let walkedMs = 0
-    // A later request for another look sets it to 0.
+    // A request for another scan during this one resets the field to 0.
     this.#lookAtMs = performance.now()
     try {
       for (const path of [...this.#folders.keys()]) {
@@ -402,12 +455,13 @@ export class KeptFolders implements Part {
         this.#report(folder)
         if (folder.missingFiles > 0) {
           folder.missingFiles = await this.#fetchBelow(view, path, { lease, signal }, (cid) => {
-            // It may be newer than the count.
+            // The file may have been added after the folder was counted.
             wanted.add(keyOf(cid))
             folder.missingFiles = Math.max(0, folder.missingFiles - 1)
             this.#report(folder)
           })
-          // A folder may have left before its files were fetched.
+          // A subfolder may have been moved away before its files were fetched, so none of them
+          // count as read.
           if (entryAt(view, path)?.version !== version) folders.length = 0
         }
         missing += folder.missingFiles
@@ -416,7 +470,9 @@ export class KeptFolders implements Part {
         this.#report({ ...folder, isBusy: false })
       }
       const select = async (cids: CID[]) => cids.filter((cid) => !wanted.has(keyOf(cid)))
-      // A state that is set back may have files again that are released now. But a full disk needs the release most.
+      // The saved scans are discarded because a rolled-back state could contain the files that are
+      // about to be released. Errors are ignored, because releasing matters most when the disk is
+      // full.
       await this.#writes.run(() => this.#forgetLooks()).catch(() => {})
       await references.releaseKept({ signal, select })
       if (missing === 0 && wanted.size > SMALL_FILES_MAX) await this.#saveLooks(looks)
@@ -434,10 +490,14 @@ export class KeptFolders implements Part {
     for (const path of paths) await this.#components.table.put(path, NO_LOOK)
   }
 
-  /** If this fails, the next start only has more to read. */
+  /**
+   * Saves the results of a full scan. Errors are ignored, because they only make the next startup
+   * read more.
+   */
   async #saveLooks(looks: ReadonlyMap<string, Look>): Promise<void> {
     const save = async () => {
-      // The files of a folder that was removed meanwhile are not released yet.
+      // If a folder was removed during the scan, its files have not been released yet, so nothing
+      // is saved.
       if ([...looks.keys()].some((path) => !this.#folders.has(path))) return
       for (const [path, look] of looks) {
         this.#looks.set(path, look)
@@ -448,12 +508,15 @@ export class KeptFolders implements Part {
   }
 
   #report(folder: KeptFolder): void {
-    // It may have been removed meanwhile.
+    // The folder may have been removed in the meantime.
     if (this.#folders.has(folder.path)) this.#folders.set(folder.path, { ...folder })
     for (const resolve of this.#waiting.splice(0)) resolve()
   }
 
-  /** @returns whether the whole file is here now */
+  /**
+   * Fetches a file and marks it as kept.
+   * @returns whether the whole file is now stored on this node
+   */
   async #fetch(
     view: View,
     cid: CID,
@@ -479,11 +542,11 @@ export class KeptFolders implements Part {
 
 function isWithin(path: string, folder: string): boolean {
   const plain = plainPath(folder)
-  // The root also has the buckets, whose paths begin with `s3://`.
+  // The root also contains the buckets, whose paths start with `s3://`.
   return plain === '/' || `${plainPath(path)}/`.startsWith(`${plain}/`)
 }
 
-/** The paths that are not below another one of them. */
+/** Returns the paths that are not nested below any of the other paths. */
 function outermost(paths: readonly string[]): string[] {
   const all = new Set(paths)
   return paths.filter((path) => {
@@ -492,12 +555,15 @@ function outermost(paths: readonly string[]): string[] {
   })
 }
 
-/** Some bytes of the hash. If two contents have the same ones, one may be kept for too long, which is harmless. */
+/**
+ * Returns the first six bytes of a CID's digest as a compact key. A collision can only cause a file
+ * to be kept for too long, which is harmless.
+ */
 function keyOf(cid: CID): number {
   return Buffer.from(digestOf(cid)).readUIntBE(0, 6)
 }
 
-/** Undefined if the value is empty or damaged. */
+/** Parses a saved scan. Returns undefined if the value is empty or corrupt. */
 function lookOf(value: Uint8Array): Look | undefined {
   try {
     const look = JSON.parse(Buffer.from(value).toString()) as Look
@@ -516,7 +582,10 @@ function lookOf(value: Uint8Array): Look | undefined {
   }
 }
 
-/** Undefined if it was removed or renamed. If something is at this path again, it is kept. */
+/**
+ * Returns the entry at a path, or undefined if it was deleted or renamed. If something appears at
+ * the path again, it will be kept.
+ */
 function entryAt(view: View, path: string): EntryInfo | undefined {
   try {
     return statEntry(view, placeOf(path))
@@ -525,7 +594,10 @@ function entryAt(view: View, path: string): EntryInfo | undefined {
   }
 }
 
-/** The files that are newer than a look, and the folders that it has not read. */
+/**
+ * Yields the paths of the files that are newer than a saved scan, and of the folders that the scan
+ * did not read.
+ */
 async function* changedBelow(
   view: View,
   path: string,
@@ -542,7 +614,10 @@ async function* changedBelow(
   }
 }
 
-/** @param options.folders gets the ids of the folders that are read */
+/**
+ * Yields the files at or below a path, in batches.
+ * @param options.folders receives the ids of all folders that are read
+ */
 async function* filesBelow(
   view: View,
   path: string,

@@ -1,6 +1,7 @@
 /**
- * The contents that the cluster has placed on this node, as the disk has them: keeps their chunks,
- * notes which ones are incomplete, and announces the public ones.
+ * The local record of the objects that the cluster has placed on this node. It protects their
+ * chunks from garbage collection, tracks which objects are incomplete, and announces the public
+ * ones.
  */
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, forEachConcurrently } from '../../base/index.js'
@@ -10,9 +11,12 @@ import type { Log } from '../../observability/index.js'
 import { type FilesNetwork, missingOf } from '../../read/index.js'
 import type { ChunkStore, Lease, References } from '../../store/index.js'
 
-/** Contents that are looked for at the same time. Their lookups share calls of the database. */
+/** Number of objects looked up concurrently, so that their lookups can share database calls. */
 const CONTENTS_AT_ONCE = 64
-/** Protects new contents while they are looked for on the disk. */
+/**
+ * Lifetime of the lease that protects newly placed objects while their chunks are looked up on
+ * disk.
+ */
 const LEASE_TTL_MS = 3600 * 1000
 
 export interface PlacedContentsComponents {
@@ -27,18 +31,25 @@ export interface PlacedContentsComponents {
 
 interface RecordOptions {
   lease?: Lease
-  /** Whether all of their chunks are stored here and durable. @default as before */
+  /**
+   * Whether all chunks of the objects are durably stored on this node.
+   * @default the previously recorded value
+   */
   isComplete?: boolean
 }
 
 /**
- * Called when contents were placed on this node, also those that it had already.
+ * Called when objects have been placed on this node, including objects that it already had.
  *
- * @param complete those of which all chunks are stored here
- * @param isAll false if others were placed too, which are incomplete
+ * @param complete the objects whose chunks are all stored on this node
+ * @param isAll false if incomplete objects were placed as well
  */
 export type AddedListener = (view: View, complete: readonly CID[], isAll: boolean) => void
 
+/**
+ * Records and removes local placements, and notifies listeners about placed objects that are
+ * complete.
+ */
 export class PlacedContents {
   readonly #components: PlacedContentsComponents
   readonly #onAdded = new Set<AddedListener>()
@@ -47,15 +58,18 @@ export class PlacedContents {
     this.#components = components
   }
 
-  /** @returns a function that removes the listener */
+  /**
+   * Registers a listener for objects that are placed on this node.
+   * @returns a function that removes the listener
+   */
   onAdded(listener: AddedListener): () => void {
     this.#onAdded.add(listener)
     return () => void this.#onAdded.delete(listener)
   }
 
   /**
-   * Records placements, public or private according to `view`. Looks on the disk for contents that are
-   * new here, and tells the listeners which of them are complete.
+   * Records placements as public or private according to `view`. Checks the disk for the chunks of
+   * newly placed objects, and tells the listeners which objects are complete.
    */
   async place(view: View, cids: readonly CID[], options: AbortOptions = {}): Promise<void> {
     const { references } = this.#components
@@ -73,8 +87,9 @@ export class PlacedContents {
   }
 
   /**
-   * A content that is here already can be placed here again, for example because this node has put equal bytes. The
-   * cluster then waits for another confirmation.
+   * Notifies the listeners about complete objects that were already placed on this node. An object
+   * can be placed again, for example when this node stores identical data, and the cluster then
+   * waits for another confirmation.
    */
   async #report(view: View, cids: readonly CID[]): Promise<void> {
     const isIncomplete = await this.#components.references.incomplete.includes(cids)
@@ -82,7 +97,7 @@ export class PlacedContents {
     this.reportComplete(view, complete)
   }
 
-  /** Tells the listeners that all chunks of these placed contents are stored here. */
+  /** Notifies the listeners that all chunks of the given placed objects are stored on this node. */
   reportComplete(view: View, cids: readonly CID[]): void {
     for (const listener of this.#onAdded) listener(view, cids, true)
   }
@@ -115,7 +130,7 @@ export class PlacedContents {
     }
   }
 
-  /** Records placements without a look at the disk, public or private according to `view`. */
+  /** Records placements as public or private according to `view`, without checking the disk. */
   async record(view: View, cids: readonly CID[], options: RecordOptions = {}): Promise<void> {
     const publicOnes = new Set(cids.filter((cid) => isPublic(view, cid)))
     await this.#recordAs([...publicOnes], { ...options, isPublic: true })
@@ -127,8 +142,9 @@ export class PlacedContents {
   }
 
   /**
-   * Public contents are announced once they are complete, whichever node put them. Ones
-   * that became private are no longer announced.
+   * Records placements with the given visibility. Public objects are announced once they are
+   * complete, regardless of which node stored them. Objects that have become private are no longer
+   * announced.
    */
   async #recordAs(
     cids: readonly CID[],
@@ -141,7 +157,10 @@ export class PlacedContents {
     if (!options.isPublic) await this.#forget(werePublic)
   }
 
-  /** Ends placements. The chunks stay on the disk until the next collection. */
+  /**
+   * Removes the placements of the given objects. Their chunks stay on disk until the next garbage
+   * collection.
+   */
   async unplace(cids: readonly CID[], options: { former?: string }): Promise<void> {
     const { references, log } = this.#components
     await references.unplace(cids, options)
@@ -151,7 +170,7 @@ export class PlacedContents {
     await this.#forget(cids)
   }
 
-  /** Stops announcing contents, unless another root makes them public. */
+  /** Stops announcing the given objects, unless another root keeps them public. */
   async #forget(cids: readonly CID[]): Promise<void> {
     const { references, network } = this.#components
     const gone: CID[] = []

@@ -1,6 +1,7 @@
 /**
- * Goes through all placements of this node, a few at a time, as the scrubber goes through the chunks. It finds what
- * following the changes can't: a row that the node's database has lost, or one that a crash has left behind.
+ * Checks all placements on this node a few at a time, much as the scrubber checks chunks. It finds
+ * inconsistencies that following the changes cannot: a row that the node's database has lost, or a
+ * stale row left behind by a crash.
  */
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, type Table, yieldEvery } from '../../base/index.js'
@@ -15,9 +16,11 @@ import {
 } from '../../metadata/index.js'
 import type { References } from '../../store/index.js'
 
-/** Contents per call, of each of the three lists. */
+/** Number of objects checked per call in each of the three lists. */
 const PAGE = 256
-/** Each of these contents may need a read from the disk, and that blocks the event loop. */
+/**
+ * Number of objects checked before yielding to the event loop. Each may need a blocking disk read.
+ */
 const TURN_CONTENTS = 8
 const KEY = 'check'
 
@@ -26,17 +29,24 @@ export interface PlacementCheckComponents {
   table: Pick<Table, 'get' | 'put'>
 }
 
-/** The last item of each list that was looked at. Without one, the list begins again. With null, it has ended in this round. */
+/**
+ * The last item checked in each list. A missing cursor starts the list from the beginning, and
+ * `null` means that the list is finished for this round.
+ */
 interface Cursors {
   extent?: ExtentNumber | null | undefined
   placed?: string | null | undefined
   incomplete?: string | null | undefined
 }
 
+/**
+ * Resumable cursor over the three lists that must agree: the extents that the state places on this
+ * node, the local placements, and the incomplete objects.
+ */
 export class PlacementCheck {
   readonly #components: PlacementCheckComponents
   readonly #peerId: string
-  /** The cursors of the last call, also if they could not be saved. */
+  /** Cursors from the last call as JSON, kept even if they could not be saved. */
   #text: string | undefined
 
   constructor(components: PlacementCheckComponents, peerId: string) {
@@ -45,9 +55,11 @@ export class PlacementCheck {
   }
 
   /**
-   * Continues where the last call has ended, also that of an earlier process.
+   * Returns the next batch of objects to check, resuming where the last call stopped, even across
+   * restarts.
    *
-   * @returns `fileIds`: the contents that the caller must look at. `isEnd`: whether all three lists have ended, so that the next call begins another round
+   * @returns `fileIds`, the objects that the caller must check, and `isEnd`, which is true when all
+   *   three lists are finished and the next call starts a new round
    */
   async next(view: View, options: AbortOptions): Promise<{ fileIds: FileId[]; isEnd: boolean }> {
     const { references, table } = this.#components
@@ -87,7 +99,8 @@ export class PlacementCheck {
     const isEnd = Object.values(cursors).every((cursor) => cursor === null)
     const text = JSON.stringify(isEnd ? {} : cursors)
     this.#text = text
-    // A full disk must not keep the node from finding out what it may free.
+    // Errors are ignored, because a full disk must not stop the node from finding out what it can
+    // free.
     if (text !== saved) await table.put(KEY, Buffer.from(text)).catch(() => {})
     return { fileIds, isEnd }
   }
@@ -108,7 +121,7 @@ export class PlacementCheck {
   }
 }
 
-/** Damaged cursors only make the check begin again. */
+/** Parses the saved cursors. If they are corrupt, the check simply starts over. */
 function cursorsOf(text: string): Cursors {
   try {
     const { extent, placed, incomplete } = JSON.parse(text) as Cursors

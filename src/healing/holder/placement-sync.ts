@@ -1,16 +1,23 @@
 /**
- * Keeps the contents on this node in line with the placements in the replicated state.
+ * Keeps this node's local placements in sync with the placements in the replicated state.
  *
- * The state says which contents are placed on this node, and the store's references keep their
- * chunks. Each change of the state is followed here. At each start, and when the state was
- * replaced as a whole, the changes since the saved position are followed first, so that a crash in
- * between neither loses chunks nor leaves unneeded ones. If the state doesn't have that position,
- * everything is compared. Besides, all placements are checked in the background, a few at a time.
+ * The state says which objects are placed on this node, and the store's references protect their
+ * chunks. This service follows every change to the state and updates the references in batches,
+ * because each step ends with a synced write. At startup, and whenever the whole state is replaced,
+ * it first replays the changes since its saved position, so a crash between the two updates neither
+ * loses chunks nor leaks unneeded ones. If the state does not contain that position, it compares
+ * everything. A slow background check of all placements catches whatever following the changes
+ * cannot.
  *
- * A content is only dropped after a linearizable read has confirmed that the cluster doesn't want
- * it any more. Nothing at all is freed until the first comparison is complete. When this node
- * leaves a cluster, it keeps the contents that the cluster placed here, because only a person knows whether they
- * have other copies.
+ * These rules protect against data loss:
+ *
+ * - An object is dropped only after a linearizable read has confirmed that the cluster no longer
+ *   places it on this node.
+ * - Nothing at all is garbage-collected until the first comparison has finished.
+ * - The lease of a finished write is released only after its transaction is closed and its commits
+ *   have been recorded locally. Transactions left open by an earlier process are closed first.
+ * - If this node leaves a cluster, or the state is rolled back, the objects that are no longer
+ *   placed here stay on disk, because only the user knows whether other copies exist.
  */
 
 import type { CID } from 'multiformats/cid'
@@ -51,48 +58,73 @@ import {
 } from './placed-contents.js'
 import { PlacementCheck } from './placement-check.js'
 
-/** Number of contents that are written together, in one synced write. */
+/** Maximum number of objects recorded in one synced write. */
 const BATCH = 512
-/** Changes wait this long for further ones, unless somebody waits for them. Leases protect their chunks meanwhile. */
+/**
+ * Delay for batching changes, skipped if a caller is waiting for them. Leases protect the affected
+ * chunks in the meantime.
+ */
 const GATHER_MS = 100
-/** Each step ends with a synced write. So while steps find this many changes, the wait doubles, up to the limit. */
+/**
+ * Number of changes per step at which they count as a stream. Each step ends with a synced write,
+ * so during a stream the batching delay doubles, up to `GATHER_MS_MAX`.
+ */
 const STREAM_CHANGES = 4
 const GATHER_MS_MAX = 800
 const RETRY_MS_MIN = 100
 const RETRY_MS_MAX = 10_000
-/** Interval for checking whether a running import has ended. */
+/** Interval at which a running import is polled for completion. */
 const IMPORT_POLL_MS = 500
-/** Steps of the background check at each wake-up of the disks. A round through a million files takes ten days. */
+/**
+ * Number of background check steps each time the disks wake up. At this rate, a round over a
+ * million files takes ten days.
+ */
 const CHECK_STEPS = 100
 const CHECK_SHARE = 0.05
-/** With so few contents, the first step of the check is part of the start. It costs next to nothing. */
+/**
+ * Number of objects up to which the first step of the background check runs during startup, because
+ * it costs almost nothing.
+ */
 const CHECKED_AT_START_MAX = 100
-/** The background check begins when the start is long over. */
+/** Delay before the background check begins, so that it does not slow down startup. */
 const CHECK_FIRST_MS = 10 * 60_000
 
 export interface PlacementSyncComponents extends PlacedContentsComponents {
   metadata: Pick<MetadataClient, 'read' | 'execute' | 'onApplied' | 'status'>
   references: PlacedContentsComponents['references'] &
     Pick<References, 'placed' | 'placedBy' | 'setPlacedBy' | 'releaseFormer' | 'keepEverything'>
-  /** Stores how far the state was followed and checked. It must be in the database of the references. */
+  /**
+   * Persists how far the state has been followed and checked. It must be in the same database as
+   * the references.
+   */
   table: Pick<Table, 'get' | 'put' | 'del'>
-  /** True while contents are imported into another cluster, which doesn't list them yet. */
+  /**
+   * Returns true while objects are being imported into another cluster, which does not list them
+   * yet.
+   */
   importing?: () => boolean
 }
 
 export interface PlacementSyncInit {
-  /** Id of this node, as the state names holders. */
+  /** Peer id under which the state lists this node as a holder. */
   peerId: string
-  /** Reads the state only when a caller waits for it. @default false */
+  /**
+   * If true, the state is read only when a caller is waiting for it.
+   * @default false
+   */
   lazy?: boolean
 }
 
 interface EndedWrite {
   lease: Lease
-  /** Set if it may still be open. */
+  /** The write's transaction, if it may still be open. */
   transaction: TransactionName | undefined
 }
 
+/**
+ * Service that mirrors the cluster's placements for this node into the local references, and
+ * releases the leases of finished writes.
+ */
 export class PlacementSync implements Part, LocalPlacements {
   readonly serviceId = 'placement-sync'
   readonly #components: PlacementSyncComponents
@@ -101,25 +133,34 @@ export class PlacementSync implements Part, LocalPlacements {
   readonly #lazy: boolean
   readonly #stopping = new AbortController()
   #stopListening: () => void = () => {}
-  /** Changes of this node's placements that were not processed yet. */
+  /** Changes to this node's placements that have not been processed yet. */
   readonly #changes: PlacementChanges
   readonly #position: FollowedPosition
   readonly #check: PlacementCheck
-  /** True when changes of the state may have been missed. */
+  /** True if changes to the state may have been missed, so that a comparison is needed. */
   #compare = true
   #allowFreeing: (() => void) | undefined
   #ended: EndedWrite[] = []
-  /** What was passed to `placeSoon`. */
+  /** Placements queued by `placeSoon` that have not been recorded yet. */
   #committed: { cids: readonly CID[]; lease: Lease; index: number; endHold(): void }[] = []
-  /** Contents that puts have placed since the current comparison began. */
+  /** Objects that puts have placed since the current comparison started. */
   readonly #placedMeanwhile = new Set<string>()
-  /** Contents that a put is placing now. It also looks whether their placement has changed since. */
+  /**
+   * Objects that a put is currently placing. The put itself checks whether their placement has
+   * changed in the meantime.
+   */
   readonly #placing = new Set<string>()
-  /** Transactions of an earlier process that must be closed; undefined until they are known. */
+  /**
+   * Transactions left open by an earlier process, which must be closed. Undefined until they have
+   * been looked up.
+   */
   #oldTransactions: number[] | undefined
-  /** True while a step runs on work that was already taken from the fields above. */
+  /** True while a step is processing work that it has already taken from the fields above. */
   #busy = true
-  /** The number of steps that have begun, and that of the last one that followed all changes. */
+  /**
+   * Number of steps started so far. `#followedStep` is the number of the last step that processed
+   * all changes.
+   */
   #steps = 0
   #followedStep = 0
   readonly #worker: PacedWorker
@@ -158,14 +199,17 @@ export class PlacementSync implements Part, LocalPlacements {
     })
   }
 
-  /** True until the disk was compared with the state, after the start and in a new cluster. */
+  /**
+   * True until the disk has been compared with the state, after startup or after joining a new
+   * cluster.
+   */
   get isComparing(): boolean {
     return !this.#lazy && this.#allowFreeing !== undefined
   }
 
   /**
-   * Compares in the background, because waiting for a quorum must not delay the start of the
-   * node.
+   * Starts following the state. The initial comparison runs in the background, because waiting for
+   * a quorum must not delay node startup.
    */
   async start(): Promise<void> {
     this.#keepEverything()
@@ -181,30 +225,44 @@ export class PlacementSync implements Part, LocalPlacements {
     this.#checker.start()
   }
 
+  /** Stops following the state, and records any committed placements that are still queued. */
   async stop(): Promise<void> {
     this.#stopListening()
     this.#stopping.abort(new DpsError('CANCELLED', 'the node is stopping'))
     await Promise.all([this.#worker.stop(), this.#checker.stop()])
-    // After a failure, the next start does it.
+    // If this fails, the placements are recorded on the next startup.
     await this.#placeCommitted().catch(() => {})
     this.#notifyWaiting()
   }
 
+  /**
+   * Resolves once a put may open a transaction without it being mistaken for one left by an earlier
+   * process.
+   */
   ready(options: AbortOptions = {}): Promise<void> {
     return this.#until(() => this.#oldTransactions !== undefined, options)
   }
 
-  /** Resolves when this node keeps exactly the contents that the state places on it. */
+  /** Resolves once this node keeps exactly the objects that the state places on it. */
   settled(options: AbortOptions = {}): Promise<void> {
     return this.#until(() => this.#isIdle(), options)
   }
 
-  /** Resolves when this node has followed the changes that were applied before the call. Later ones don't delay it. */
+  /**
+   * Resolves once this node has processed the changes that were applied before the call. Later
+   * changes do not delay it.
+   */
   caughtUp(options: AbortOptions = {}): Promise<void> {
     const begun = this.#steps
     return this.#until(() => this.#isIdle() || this.#followedStep > begun, options)
   }
 
+  /**
+   * Records that the objects of a committed put are placed on this node. Afterwards, the put's
+   * lease is no longer needed.
+   *
+   * @param index the log index of the commit
+   */
   async place(
     cids: readonly CID[],
     lease: Lease | undefined,
@@ -218,7 +276,7 @@ export class PlacementSync implements Part, LocalPlacements {
     try {
       await this.#place(cids, lease, index, isComplete)
     } catch (error) {
-      // They may have been skipped meanwhile.
+      // Changes to these objects may have been skipped in the meantime, so they are queued again.
       for (const { bytes } of cids) this.#changes.addContent(bytes)
       throw error
     } finally {
@@ -239,20 +297,24 @@ export class PlacementSync implements Part, LocalPlacements {
     const before = await metadata.read({ stale: true })
     await this.#placed.record(before, cids, { ...(lease && { lease }), isComplete })
     const view = await metadata.read({ stale: true })
-    // No second check is needed if the state still says the same now, because later changes are
-    // reported later.
+    // No second check is needed if the state is still the same now, because any later change is
+    // reported separately.
     for (const cid of cids) {
       const isPlaced = isPlacedOn(view, this.#peerId, cid.bytes)
       const isSame = isPublic(view, cid) === isPublic(before, cid)
       if (isPlaced && isSame) this.#changes.deleteContent(cid.bytes)
-      // The placement has changed since the commit. That change may have been handled before the
-      // content was kept here, so it is handled again.
+      // The placement has changed since the commit. That change may have been processed before the
+      // object was recorded here, so it is processed again.
       else if (view.appliedIndex >= index) this.#changes.addContent(cid.bytes)
     }
-    // The cluster may have been waiting for this node to fetch the same bytes.
+    // The cluster may have been waiting for this node to fetch the same data.
     if (isComplete) this.#placed.reportComplete(view, cids)
   }
 
+  /**
+   * Queues complete objects to be recorded as by {@link place}, shortly and in one batch with
+   * others.
+   */
   placeSoon(cids: readonly CID[], lease: Lease, index: number): void {
     if (cids.length === 0) return
     this.#committed.push({ cids, lease, index, endHold: this.#holdPosition() })
@@ -260,12 +322,21 @@ export class PlacementSync implements Part, LocalPlacements {
     this.#wakeSoon()
   }
 
+  /**
+   * Releases the lease of a finished write as soon as its committed objects are protected without
+   * it.
+   *
+   * @param transaction the write's transaction, which is closed first
+   */
   release(lease: Lease, transaction?: TransactionName): void {
     this.#ended.push({ lease, transaction })
     this.#wakeSoon()
   }
 
-  /** After the loss of a disk, the chunks of these contents must be looked for like those of any other. */
+  /**
+   * Turns the queued placements into ordinary changes. After a disk is lost, their chunks can no
+   * longer be assumed to be present and have to be looked up.
+   */
   #doubtCommitted(): void {
     for (const { cids, endHold } of this.#committed.splice(0)) {
       for (const cid of cids) {
@@ -278,7 +349,8 @@ export class PlacementSync implements Part, LocalPlacements {
 
   #holdPosition(): () => void {
     const end = this.#position.hold()
-    // A running step may have taken what the put has left, and may still fail.
+    // A running step may have taken over the work that the put left behind, and that step can still
+    // fail.
     return () => end(!this.#changes.isEmpty || this.#busy)
   }
 
@@ -292,7 +364,8 @@ export class PlacementSync implements Part, LocalPlacements {
   }
 
   /**
-   * Calls the listener with contents that the cluster has placed here, and with those that have become complete.
+   * Registers a listener for objects that the cluster has placed on this node and for objects that
+   * have become complete.
    *
    * @returns a function that removes the listener
    */
@@ -345,15 +418,17 @@ export class PlacementSync implements Part, LocalPlacements {
     if (!this.#compare) await this.#position.save()
     this.#busy = false
     this.#notifyWaiting()
-    // After a stream, one more step finds that it has ended.
+    // After a stream of changes, one more step runs to detect that the stream has ended.
     if (this.#isIdle() && !isStream) return undefined
     return this.#compare ? 0 : this.#gatherMs
   }
 
   async #step(options: { signal: AbortSignal }): Promise<void> {
-    // Taken first, so that this step handles all that these writes have committed.
+    // The finished writes are taken first, so that this step processes everything that they have
+    // committed.
     const ended = this.#ended.slice(0, BATCH)
-    // Also before a comparison, because this node may have left the cluster that placed them.
+    // This also has to precede a comparison, because this node may have left the cluster that
+    // placed these objects.
     await this.#placeCommitted()
     if (this.#oldTransactions === undefined) await this.#findOldTransactions(options)
     else if (this.#oldTransactions.length > 0)
@@ -371,7 +446,10 @@ export class PlacementSync implements Part, LocalPlacements {
     this.#oldTransactions = own
   }
 
-  /** Closes transactions of an earlier process. After that, they can't commit anything more. */
+  /**
+   * Closes the transactions left open by an earlier process, so that they cannot commit anything
+   * else.
+   */
   async #endOldTransactions(
     own: readonly number[],
     options: { signal: AbortSignal },
@@ -380,10 +458,11 @@ export class PlacementSync implements Part, LocalPlacements {
     this.#oldTransactions = []
   }
 
-  /** Finds out what has changed while the state was not followed. */
+  /** Catches up with the changes that were made while the state was not being followed. */
   async #catchUp(options: { signal: AbortSignal }): Promise<void> {
     const { metadata, references } = this.#components
-    // Reset before the state is read, so that later changes cause another comparison.
+    // The flag is reset before the state is read, so that a later replacement triggers another
+    // comparison.
     this.#compare = false
     this.#placedMeanwhile.clear()
     try {
@@ -404,13 +483,13 @@ export class PlacementSync implements Part, LocalPlacements {
       this.#compare = true
       throw error
     }
-    // Skipped when the state was replaced meanwhile.
+    // Freeing stays blocked if the state was replaced again in the meantime.
     if (this.#compare) return
     this.#allowFreeing?.()
     this.#allowFreeing = undefined
   }
 
-  /** Compares what the state lists with what is kept on disk, in both directions. */
+  /** Reconciles the placements in the state with those recorded on disk, in both directions. */
   async #compareAll(
     view: View,
     clusterId: string,
@@ -418,7 +497,8 @@ export class PlacementSync implements Part, LocalPlacements {
   ): Promise<void> {
     const { references } = this.#components
     const noteFollowed = this.#position.begin()
-    // The files that the state has forgotten may be the only copies of newer work, so a person must release them.
+    // Files that a rolled-back state no longer lists may be the only copies of newer work, so only
+    // the user may release them.
     const keeps = await this.#position.forget(view)
     for await (const fileIds of contentsPlacedOn(view, this.#peerId, options)) {
       const own = fileIds.filter((fileId) => isPlacedOn(view, this.#peerId, fileId))
@@ -432,12 +512,15 @@ export class PlacementSync implements Part, LocalPlacements {
       if (!isPlacedOn(view, this.#peerId, cid.bytes)) await extra.add(cid)
     })
     await extra.flush()
-    // Skipped when this node has moved to another cluster meanwhile.
+    // These steps are skipped if this node has moved to another cluster in the meantime.
     if (!this.#compare) await this.#adoptPlacements(view, clusterId, options)
     if (!this.#compare) noteFollowed()
   }
 
-  /** Treats the next contents of the check as changed. @returns whether its round has ended */
+  /**
+   * Queues the next batch of the background check as if those objects had changed.
+   * @returns whether the check has finished a round
+   */
   async #addChecked(view: View, options: AbortOptions): Promise<boolean> {
     const { fileIds, isEnd } = await this.#check.next(view, options)
     for (const fileId of fileIds) this.#changes.addContent(fileId)
@@ -464,9 +547,9 @@ export class PlacementSync implements Part, LocalPlacements {
   }
 
   /**
-   * Notes that this cluster made all current placements. If this node was a member before and
-   * left, the placements it kept from then are released, because the cluster decides about them
-   * again.
+   * Records that all current placements were made by this cluster. If this node was a member before
+   * and left, the placements that it kept from that time are released, because the cluster manages
+   * them again.
    */
   async #adoptPlacements(view: View, clusterId: string, options: AbortOptions): Promise<void> {
     const { references } = this.#components
@@ -484,7 +567,8 @@ export class PlacementSync implements Part, LocalPlacements {
     if (open.length > 0) {
       await this.#close(open, options)
       await this.#applyChanges(options)
-      // A commit of theirs may have been reported meanwhile, and its contents were skipped above.
+      // One of these transactions may have reported a commit in the meantime, in which case its
+      // objects were skipped above.
       await this.#placeCommitted()
     }
     await Promise.all(ended.map(({ lease }) => lease.release()))
@@ -492,7 +576,10 @@ export class PlacementSync implements Part, LocalPlacements {
     this.#followedStep = this.#steps
   }
 
-  /** After a failure, the contents are among the changes. */
+  /**
+   * Records the placements queued by `placeSoon`. On failure, their objects are queued as ordinary
+   * changes.
+   */
   async #placeCommitted(): Promise<void> {
     const committed = this.#committed.splice(0)
     const last = committed.at(-1)
@@ -512,7 +599,8 @@ export class PlacementSync implements Part, LocalPlacements {
     const { extents, contents, end } = this.#changes.take()
     this.#placedMeanwhile.clear()
     try {
-      // It has the changes. Before anything is dropped, the cluster is asked.
+      // A stale read is enough, because the local replica already has these changes. A linearizable
+      // read follows before anything is dropped.
       const view = await this.#components.metadata.read({ ...options, stale: true })
       const placed = new Batch((cids) => {
         const others = cids.filter((cid) => !this.#placing.has(keyOf(cid)))
@@ -537,9 +625,9 @@ export class PlacementSync implements Part, LocalPlacements {
   }
 
   /**
-   * Drops contents, but reads the state again first and keeps those that it lists.
+   * Drops the given objects, except those that a fresh linearizable read still places on this node.
    *
-   * @param options.keeps keeps their chunks like those of a former cluster
+   * @param options.keeps retains their chunks, in the same way as those from a former cluster
    */
   async #drop(
     cids: readonly CID[],
@@ -549,7 +637,7 @@ export class PlacementSync implements Part, LocalPlacements {
     while (importing?.()) await delay(IMPORT_POLL_MS, options)
     const placedBy = (await references.placedBy()) ?? ''
     const view = await metadata.read(options)
-    // Read after the view, so that it is never older.
+    // The cluster id is read after the view, so that it is never older than the view.
     const hasLeft = placedBy !== '' && placedBy !== metadata.status().clusterId
     const keys: string[] = []
     const noting: Getter = {
@@ -565,8 +653,8 @@ export class PlacementSync implements Part, LocalPlacements {
       await view.checkFiles?.(keys)
       await this.#position.beforeDropping(view)
     }
-    // Checked and dropped without an `await` in between, so that a put can't place them between
-    // the two.
+    // There must be no `await` between this check and the drop, or a put could place the objects in
+    // between.
     const gone = unwanted.filter(isGoneIn(view))
     await this.#placed.unplace(
       gone,
@@ -574,11 +662,14 @@ export class PlacementSync implements Part, LocalPlacements {
     )
   }
 
-  /** Afterwards, all changes that these transactions have committed are known here. */
+  /**
+   * Closes the given transactions, and waits until all changes that they committed are visible on
+   * this node.
+   */
   async #close(open: readonly TransactionName[], options: { signal: AbortSignal }): Promise<void> {
     const { metadata } = this.#components
     const { clusterId } = metadata.status()
-    // Those of a cluster that this node has left can't commit anything more.
+    // Transactions from a cluster that this node has left can no longer commit anything.
     const own = open.filter((transaction) => transaction.clusterId === clusterId)
     const ids = own.map(({ transactionId }) => transactionId)
     await closeTransactions(metadata, ids, { ...options, clusterId })
@@ -586,7 +677,7 @@ export class PlacementSync implements Part, LocalPlacements {
   }
 }
 
-/** Collects CIDs and passes them on in batches. */
+/** Collects CIDs and passes them to a callback in batches. */
 class Batch {
   readonly #work: (cids: readonly CID[]) => Promise<void>
   #cids: CID[] = []

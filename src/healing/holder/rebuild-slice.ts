@@ -1,4 +1,4 @@
-/** Calculates a lost slice from the other slices of the extent. */
+/** Reconstructs a lost slice from the other slices of its extent. */
 import type { CID } from 'multiformats/cid'
 import { DpsError } from '../../base/index.js'
 import { buildSlice, formatCid, type NewBlock, sliceChunks } from '../../content/index.js'
@@ -11,10 +11,10 @@ export interface RebuildComponents extends SlicedExtentComponents {
 }
 
 /**
- * Stores all chunks and manifests of the slice that are missing on this disk.
+ * Reconstructs and stores all chunks and manifests of a slice that are missing from this node.
  *
- * @returns false if the content is not a slice, or if no other slice can be read now
- * @throws DATA_LOSS if too few slices are left
+ * @returns false if the object is not a slice, or if no other slice is currently readable
+ * @throws DATA_LOSS if too few slices remain
  */
 export async function rebuildSlice(
   components: RebuildComponents,
@@ -27,7 +27,7 @@ export async function rebuildSlice(
   if (record?.coding === undefined || number === undefined) return false
   const { store } = components
   const { signal } = options
-  // Reading the map from the remains of this slice could only end with a timeout.
+  // This slice is excluded, because reading the map from what is left of it could only time out.
   const slices = record.coding.slices.filter((_, at) => at !== number)
   const extent = await SlicedExtent.open(components, { slices }, sharedChunks(), { signal })
   if (extent === undefined) return false

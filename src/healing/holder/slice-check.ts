@@ -1,8 +1,8 @@
 /**
- * Finds the slices on this node that lack chunks.
+ * Finds the slices on this node that are missing chunks.
  *
- * It is not known which slice contains a damaged chunk. So this class reads the manifests of all slices, some
- * at each check.
+ * There is no way to look up which slice a corrupt chunk belongs to, so the manifests of all slices
+ * are read, a limited number per check.
  */
 import type { CID } from 'multiformats/cid'
 import type { AbortOptions } from '../../base/index.js'
@@ -11,7 +11,7 @@ import { type ExtentNumber, extentsPlacedOn, type View } from '../../metadata/in
 import { missingOf } from '../../read/index.js'
 import type { ChunkStore, References } from '../../store/index.js'
 
-/** Extents per check. The manifests of their slices are read from the disk. */
+/** Maximum number of extents per check. The manifests of their slices have to be read from disk. */
 const EXTENTS_MAX = 1_000
 
 export interface SliceCheckComponents {
@@ -19,10 +19,11 @@ export interface SliceCheckComponents {
   store: Pick<ChunkStore, 'get' | 'has'>
 }
 
+/** Scans this node's slices for missing chunks, one batch per call. */
 export class SliceCheck {
   readonly #components: SliceCheckComponents
   readonly #peerId: string
-  /** The last extent that was looked at. */
+  /** The last extent that was checked. */
   #after: ExtentNumber | undefined
 
   constructor(components: SliceCheckComponents, peerId: string) {
@@ -30,11 +31,14 @@ export class SliceCheck {
     this.#peerId = peerId
   }
 
-  /** Checks the next slices, and returns those that lack chunks. After the last slice, it begins again. */
+  /**
+   * Checks the next batch of slices and returns those that are missing chunks. Wraps around after
+   * the last slice.
+   */
   async next(view: View, options: AbortOptions): Promise<CID[]> {
     const { references, store } = this.#components
     const slices = await this.#nextSlices(view, options)
-    // Slices without a placement here are new. `PlacementSync` looks for their chunks.
+    // Slices without a local placement are new, and `PlacementSync` checks their chunks.
     const placements = await references.placements(slices)
     const incomplete: CID[] = []
     for (const [i, cid] of slices.entries()) {

@@ -1,12 +1,13 @@
 /**
- * Tells the cache from garbage. Nothing refers to the chunks of either. The cache consists of the contents that were read
- * through this node or shared by it, and that the cluster has not deleted since. All other unreferenced chunks are garbage.
+ * Distinguishes cached chunks from garbage, both of which are unreferenced. The cache consists of
+ * the objects that were read through or shared by this node and that the cluster has not deleted
+ * since. All other unreferenced chunks are garbage.
  *
- * The manifests of a content are only read while it is pending: from the time at which it is fetched or deleted, until
- * its chunks are in their group.
+ * An object's manifests are read only while it is pending, which lasts from when it is fetched or
+ * deleted until its chunks have been sorted into their group.
  *
- * Chunks that are older than these records count as cache too. After the loss of `meta/`, they may belong to pins that a
- * person wants to add again.
+ * Chunks that predate these records also count as cache, because after `meta/` is lost they may
+ * belong to pins that the user wants to add again.
  */
 import type { CID } from 'multiformats/cid'
 import {
@@ -38,32 +39,44 @@ export interface CachedContentsComponents {
   metadata: Pick<Metadata, 'read' | 'onApplied'>
   store: Pick<ChunkStore, 'get' | 'has' | 'nextSequence'>
   references: Pick<References, 'onShare'>
-  /** See docs/internals/formats.md#meta. */
+  /** Persists the cache records. See docs/internals/formats.md#meta. */
   table: Table
   clock?: MonotonicClock
 }
 
-/** Whether a chunk has some property, for example whether it belongs to the cache. */
+/** Tests a chunk for some property, for example whether it belongs to the cache. */
 export type ChunkPredicate = (chunk: ChunkInfo) => boolean
 
-/** The row with the store's sequence at which the records began. */
+/**
+ * Key of the row that holds the store's sequence number at the time when record keeping started.
+ */
 const SINCE = 'since'
-/** Prefixes of CIDs. The value of both rows is 1 for contents of the cluster, else 0. */
+/**
+ * Key prefixes, each followed by a CID. In both kinds of row, the value is 1 if the object belongs
+ * to the cluster and 0 otherwise.
+ */
 const CONTENT = 'content '
 const PENDING = 'pending '
-/** A content stays pending for at least half of this time after its last note, because its chunks come later. */
+/**
+ * How long an object counts as being fetched. It stays pending for at least half this time after
+ * the last call of `note`, because its chunks arrive later.
+ */
 const ACTIVE_MS = 2 * 60_000
 const PAGE_ROWS = 256
 
+/**
+ * Service that records which unreferenced objects are cached, so that the collector can tell them
+ * from garbage.
+ */
 export class CachedContents implements Part {
   readonly serviceId = 'cached-contents'
   readonly #components: CachedContentsComponents
   #since = 0
-  /** When the contents that are being fetched were noted, by CID. The oldest is first. */
+  /** Time at which each object that is being fetched was recorded, keyed by CID, oldest first. */
   readonly #active = new Map<string, number>()
-  /** False while the table has no content, which is the usual case on a node that has all files. */
+  /** False while the table lists no objects, which is usual on a node that stores all files. */
   #hasAny = false
-  /** Looks up the contents that the cluster has deleted. */
+  /** Queue for looking up the objects that the cluster has deleted. */
   readonly #deletions = new SerialQueue()
   #stopListening: (() => void)[] = []
 
@@ -71,6 +84,10 @@ export class CachedContents implements Part {
     this.#components = components
   }
 
+  /**
+   * Subscribes to shares and deletions, and loads the sequence number at which record keeping
+   * started.
+   */
   async start(): Promise<void> {
     const { metadata, store, references, table } = this.#components
     for await (const _ of table.iterator({ ...rangeOf(CONTENT), limit: 1 })) this.#hasAny = true
@@ -90,20 +107,21 @@ export class CachedContents implements Part {
     ]
     const saved = await table.get(SINCE)
     const since = saved === undefined ? store.nextSequence : Number(Buffer.from(saved).toString())
-    // A disk that was replaced begins with small sequences again.
+    // A replacement disk starts again with low sequence numbers.
     this.#since = Math.min(since, store.nextSequence)
     if (saved !== undefined && since === this.#since) return
     await table.put(SINCE, Buffer.from(String(this.#since))).catch(() => {})
   }
 
+  /** Unsubscribes and waits for queued deletions to be processed. */
   async stop(): Promise<void> {
     for (const stop of this.#stopListening.splice(0)) stop()
     await this.#deletions.settled()
   }
 
   /**
-   * Records that a content is being read. Call it for each block that is fetched. Never fails: without the record, the
-   * chunks are only freed sooner.
+   * Records that an object is being read. Call it for each block that is fetched. It never fails,
+   * because a missing record only causes the chunks to be freed sooner.
    */
   async note(cid: CID): Promise<void> {
     const text = formatCid(cid)
@@ -130,7 +148,10 @@ export class CachedContents implements Part {
     return this.#nowMs() - (this.#active.get(text) ?? Number.NEGATIVE_INFINITY)
   }
 
-  /** Makes those of the contents pending that are cached. */
+  /**
+   * Marks the given objects as pending if they are cached, so that their chunks are classified
+   * again.
+   */
   async #doubt(cids: readonly CID[]): Promise<void> {
     const { table } = this.#components
     const texts = cids.map(formatCid)
@@ -140,13 +161,16 @@ export class CachedContents implements Part {
     )
   }
 
-  /** Whether the cluster has this content, according to this node's replica. */
+  /** Checks whether an object belongs to the cluster, according to this node's replica. */
   async isOfCluster(cid: CID): Promise<boolean> {
     const view = await this.#components.metadata.read({ stale: true }).catch(() => undefined)
     return view !== undefined && contentOf(view, cid.bytes) !== undefined
   }
 
-  /** Returns a test for whether a chunk that is in no group yet belongs to the cache. */
+  /**
+   * Returns a predicate that tests whether a chunk that has not been sorted into a group yet
+   * belongs to the cache.
+   */
   async find(options: AbortOptions = {}): Promise<ChunkPredicate> {
     const found = new Set<number>()
     for await (const rows of this.#rows(PENDING, options)) {
@@ -157,8 +181,8 @@ export class CachedContents implements Part {
   }
 
   /**
-   * Passes the blocks of the contents that are no longer being fetched, or that the cluster has deleted, to `apply`. These
-   * contents are then no longer pending.
+   * Passes to `apply` the blocks of all pending objects that are no longer being fetched or that
+   * the cluster has deleted. Those objects are then no longer pending.
    */
   async takeChanges(
     apply: (digests: AsyncIterable<Digest>, isCached: boolean) => Promise<void>,
@@ -175,7 +199,7 @@ export class CachedContents implements Part {
       await apply(this.#blocks(fetched, options), true)
       const isStored = await store.has(fetched.map(digestOf), options)
       const gone = [...deleted, ...fetched.filter((_, i) => !isStored[i])]
-      // A content may have been noted again meanwhile.
+      // Rows are kept for objects that were read again in the meantime.
       const remove = (prefix: string, cids: CID[]) =>
         cids.flatMap((cid): TableOp[] =>
           isActive(cid) ? [] : [{ type: 'del', key: prefix + formatCid(cid) }],
@@ -184,13 +208,16 @@ export class CachedContents implements Part {
     }
   }
 
-  /** Lists the blocks of the cached contents that begin with these chunks, as far as their manifests are stored. */
+  /**
+   * Lists the blocks of the cached objects whose roots are among the given chunks, as far as their
+   * manifests are stored.
+   */
   async *blocksBelow(chunks: readonly ChunkInfo[], options: AbortOptions): AsyncGenerator<Digest> {
     const manifests = chunks.filter(({ kind }) => kind === 'manifest')
     yield* this.#blocks(await this.#beginningWith(manifests), options)
   }
 
-  /** Forgets the contents that begin with these chunks, because they were freed. */
+  /** Removes the records of the cached objects whose roots are among the given freed chunks. */
   async forget(chunks: readonly ChunkInfo[]): Promise<void> {
     const known = (await this.#beginningWith(chunks)).map(formatCid)
     for (const text of known) this.#active.delete(text)
@@ -204,7 +231,10 @@ export class CachedContents implements Part {
     return cids.filter((_, i) => values[i] !== undefined)
   }
 
-  /** Finds contents whose deletion this node has missed, for example because it got a snapshot. For scrubbing. */
+  /**
+   * Finds cached objects whose deletion this node has missed, for example because it installed a
+   * snapshot. Used by the scrubber.
+   */
   async check(options: AbortOptions = {}): Promise<void> {
     for await (const rows of this.#rows(CONTENT, options)) {
       const isStored = await this.#components.store.has(
@@ -233,7 +263,10 @@ export class CachedContents implements Part {
     }
   }
 
-  /** Returns a test for whether a chunk belongs to these contents, as far as their manifests are stored. */
+  /**
+   * Returns a predicate that tests whether a chunk belongs to any of the given objects, as far as
+   * their manifests are stored.
+   */
   async chunksOf(
     cids: AsyncIterable<CID> | Iterable<CID>,
     options: AbortOptions = {},
@@ -243,7 +276,10 @@ export class CachedContents implements Part {
     return ({ digest }) => found.has(prefixOf(digest))
   }
 
-  /** Lists the blocks of contents, as far as their manifests are stored. Adds them to `found`, and skips those in it. */
+  /**
+   * Lists the blocks of the given objects, as far as their manifests are stored. Blocks already in
+   * `found` are skipped, and new ones are added to it.
+   */
   async *#blocks(
     roots: AsyncIterable<CID> | Iterable<CID>,
     options: AbortOptions,
@@ -269,12 +305,15 @@ export class CachedContents implements Part {
   }
 }
 
-/** The keys with a prefix that ends with a space. */
+/** Returns the range of all keys that start with `prefix`, which must end with a space. */
 function rangeOf(prefix: string): { gte: string; lt: string } {
   return { gte: prefix, lt: `${prefix.trimEnd()}!` }
 }
 
-/** Six bytes save memory. If two digests begin alike, garbage stays as long as the cache. */
+/**
+ * Shortens a digest to six bytes to save memory. A collision only means that a garbage chunk is
+ * kept as long as the cache.
+ */
 function prefixOf(digest: Digest): number {
   return Buffer.from(digest.buffer, digest.byteOffset, 6).readUIntBE(0, 6)
 }

@@ -1,4 +1,26 @@
-/** Garbage collection: frees unneeded chunks on demand and at regular intervals. */
+/**
+ * Garbage collection: frees unneeded chunks on demand, in the background, and when a write is
+ * waiting for space.
+ *
+ * A background run frees all garbage and trims the cache to its size limit, oldest chunks first. A
+ * manual run, or any run on a nearly full disk, frees the whole cache as well. Runs become more
+ * frequent while files change or space is short, and an idle node aligns them with its other
+ * periodic work so that its disks can sleep. Only one collection runs at a time.
+ *
+ * {@link GarbageSearch} nominates the candidates. Because deleting a chunk cannot be undone, the
+ * collector checks them again immediately before it deletes them:
+ *
+ * - A chunk is deleted only if nothing references it and the current sweep allows it, which
+ *   protects the chunks of concurrent operations.
+ * - Nothing is deleted while the node does not know what it must keep, or while a kept manifest is
+ *   unreadable.
+ * - Each candidate is also looked up in the tables of roots and leases, bypassing the reference
+ *   counts. If this assertion fails, collection halts until the next restart, which rebuilds the
+ *   counts.
+ *
+ * Collection is needed most when the disk is full, so bookkeeping writes that it can do without are
+ * allowed to fail. See docs/internals/deletion.md for the conditions under which data is deleted.
+ */
 
 import type { CID } from 'multiformats/cid'
 import {
@@ -32,8 +54,10 @@ import {
 } from './garbage.js'
 
 /**
- * `checked` and `total` count chunks; until the end, `total` is only an upper limit. In the summary, `chunks` and `bytes` are what was freed (in a dry run: what would
- * be), and `reclaimedBytes` is the space that went back to the disk.
+ * An event emitted during garbage collection. In progress events, `checked` and `total` are numbers
+ * of chunks, and `total` is only an upper bound until the end. In the summary, `chunks` and `bytes`
+ * are what was freed, or would be in a dry run, and `reclaimedBytes` is the space returned to the
+ * file system.
  */
 export type CollectEvent =
   | { type: 'progress'; checked: number; total: number }
@@ -43,21 +67,27 @@ export type CollectEvent =
       bytes: number
       reclaimedBytes: number
       leased: LeasedSpace[]
-      /** In a dry run with `former`: the contents that it would release. `chunks` and `bytes` don't count them. */
+      /**
+       * Number of objects that a dry run with `former` would release. They are not included in
+       * `chunks` and `bytes`.
+       */
       formerContents?: number
     }
 
-/** Chunks without references that a lease still protects. */
+/** Unreferenced chunks that are still protected by a lease. */
 export interface LeasedSpace {
-  /** Operation that holds the lease, for example `get`, `publish`, `put`, or `upload` for one of a peer. */
+  /**
+   * Operation that holds the lease, for example `get`, `publish`, `put`, or `upload` for a peer's
+   * upload.
+   */
   purpose: string
-  /** CID of a get, path of a publish; empty for other operations. */
+  /** The CID for a get or the path for a publish. Empty for other operations. */
   subject: string
   chunks: number
   bytes: number
-  /** When the lease expires, in milliseconds since the epoch. */
+  /** Expiry time of the lease, in milliseconds since the Unix epoch. */
   untilMs: number
-  /** True while the operation still runs: these chunks can't be freed. */
+  /** True while the operation is still running, in which case its chunks cannot be freed. */
   isRunning: boolean
 }
 
@@ -79,77 +109,109 @@ export interface CollectorComponents extends GarbageComponents {
     >
   log?: Log
   /**
-   * Resolves when the references are complete, as far as this node can know. Rejects when that is
-   * unknown.
+   * Resolves once the references are complete, as far as this node can tell. Rejects if that cannot
+   * be determined.
    */
   settled?: (options: AbortOptions) => Promise<void>
-  /** Resolves when the references have all changes that were committed before the call. */
+  /** Resolves once the references reflect all changes that were committed before the call. */
   caughtUp?: (options: AbortOptions) => Promise<void>
-  /** Called before a collection. Throws if the node must not free anything yet. @default always allowed */
+  /**
+   * Called before each collection. Throws if the node must not free anything yet.
+   * @default always allowed
+   */
   check?: (options: AbortOptions) => Promise<void>
-  /** Returns another number whenever there may be new garbage. Then the next background run comes sooner. */
+  /**
+   * Returns a counter that changes whenever there may be new garbage, which brings the next
+   * background run forward.
+   */
   changes?: () => number
-  /** Tries to free a little space on a full disk, because a collection begins with writes. */
+  /**
+   * Tries to free a little space on a full disk, because a collection has to write before it can
+   * free anything.
+   */
   makeRoom?: () => Promise<unknown>
   time?: { clock: MonotonicClock; timers: Pick<Timers, 'after'> }
-  /** True if this node has hardly any space left. Then it keeps no cache. */
+  /** Returns true if this node is almost out of space, in which case it keeps no cache. */
   isNearlyFull?: () => boolean
-  /** True if files stream through this disk to a vault, and its garbage would soon fill it. */
+  /**
+   * Returns true if files are streaming through this disk to a vault, so that their garbage would
+   * soon fill it.
+   */
   isShort?: () => boolean
-  /** True while a purge is not done. Then every collection erases what it frees, because it may be purged bytes. */
+  /**
+   * Returns true while a purge is unfinished. Every collection then erases what it frees, because
+   * it may be purged data.
+   */
   isPurging?: (options: AbortOptions) => Promise<boolean>
-  /** Called with chunks that were probably freed. If it fails, the error is logged. */
+  /** Called with the chunks that were probably freed. Errors are only logged. */
   onFreed?: (cids: readonly CID[]) => Promise<void>
 }
 
 export interface CollectOptions extends AbortOptions {
-  /** Only counts the garbage and frees nothing. */
+  /** Counts the garbage without freeing anything. */
   dryRun?: boolean
-  /** First releases the contents that former clusters placed on this node. */
+  /** Releases the objects that former clusters placed on this node before collecting. */
   former?: boolean
-  /** Also frees chunks that interrupted operations kept so that they can be resumed. */
+  /** Also frees the chunks that interrupted operations have kept in order to resume. */
   all?: boolean
   /**
-   * Also rewrites the store's files that contained the freed chunks, whatever that costs. The collection then fails
-   * with UNAVAILABLE at its end if it had to leave garbage.
+   * Also rewrites the store files that contained the freed chunks, regardless of the cost. The
+   * collection then fails with UNAVAILABLE at the end if it had to leave any garbage behind.
    */
   erases?: boolean
 }
 
 export interface CollectorInit {
-  /** Longest time between two background runs; 0: only on demand. @default 0 */
+  /**
+   * Maximum interval between background runs. If 0, garbage is collected only on demand.
+   * @default 0
+   */
   intervalMs?: number
   /**
-   * Size of the cache that background runs keep, newest first, because it may be read
-   * again. 0: a tenth of the disk. @default 0
+   * Maximum size of the cache that background runs retain in case it is read again. The newest
+   * chunks are retained. 0 means a tenth of the disk.
+   * @default 0
    */
   cacheBytesMax?: number
 }
 
 const CACHE_SHARE = 10
-/** Longest time between two background runs on a nearly full disk. */
+/** Maximum interval between background runs on a nearly full disk. */
 const FULL_INTERVAL_MS = 60_000
-/** Time between two background runs while files change. */
+/** Interval between background runs while files are changing. */
 const CHANGED_INTERVAL_MS = 5 * 60_000
-/** The same on a nearly full disk. The worker looks this often whether a run is due. */
+/**
+ * Interval at which the worker checks whether a run is due. It is also the interval between runs
+ * while files are changing on a nearly full disk.
+ */
 const LOOK_MS = 5_000
-/** Changes have ended when there was none for this long. */
+/** Time without any change after which a burst of changes is considered over. */
 const QUIET_MS = 10_000
-/** Runs that come sooner take at most this share of the time. */
+/** Maximum fraction of time spent on runs that start ahead of the regular interval. */
 const SHARE = 0.02
 const SHARE_IF_FULL = 0.2
-/** A write that waits for room can't wait for a cluster that doesn't answer. */
+/**
+ * Maximum time to wait for the metadata while a write is waiting for space, because the write
+ * cannot wait for an unresponsive cluster.
+ */
 const PRESSED_SETTLE_MS = 3_000
-/** While a write waits, little is copied once this share of the disk is gained. */
+/**
+ * Fraction of the disk that is enough to reclaim while a write is waiting. Once it is reached,
+ * little further data is copied.
+ */
 const ENOUGH_SHARE = 1 / 16
-/** The operations that only have more to do if their chunks are freed early. */
+/**
+ * Operations whose chunks may be freed early, because the only consequence is that they have to
+ * redo some work.
+ */
 const RESUMABLE = ['get', 'publish']
 const PROGRESS_EVERY_CHUNKS = 4096
-/** The number of CIDs in the log line for a batch of deleted chunks. */
+/** Number of example CIDs in the log line for a batch of deleted chunks. */
 const LOGGED_CIDS = 3
 
 type Freed = ChunkTotals & { reclaimedBytes: number }
 
+/** Service that deletes unreferenced chunks and returns their space to the file system. */
 export class Collector implements Part {
   readonly serviceId = 'collector'
   readonly #components: CollectorComponents
@@ -159,16 +221,18 @@ export class Collector implements Part {
   readonly #stopping = new AbortController()
   readonly #worker: PacedWorker
   /**
-   * Runs collections one at a time, because a second one would find chunks that the first is
-   * freeing.
+   * Serializes collections, because a second one would find the chunks that the first is freeing.
    */
   readonly #collecting = new SerialQueue()
   readonly #clock: MonotonicClock
   #wasRefused = false
-  /** Set by a failed assertion. The references can't be trusted then, so nothing is deleted until the next start. */
+  /**
+   * Set when an assertion has failed. The references cannot be trusted after that, so nothing is
+   * deleted until the next restart.
+   */
   #halted: DpsError | undefined
   #seen = { changes: 0, endsMs: Number.POSITIVE_INFINITY }
-  /** The last background run. */
+  /** Timing and conditions of the last background run. */
   #last = { endedMs: 0, tookMs: 0, changes: 0, wasFull: false }
 
   constructor(components: CollectorComponents, init: CollectorInit = {}) {
@@ -190,27 +254,33 @@ export class Collector implements Part {
     })
   }
 
+  /** Starts background collection, unless the interval is 0. */
   async start(): Promise<void> {
     this.#last.endedMs = this.#clock.monotonicMs()
     if (this.#intervalMs > 0) this.#worker.start(Math.min(LOOK_MS, this.#intervalMs))
   }
 
+  /** Cancels any running collection and waits for it to stop. */
   async stop(): Promise<void> {
     this.#stopping.abort(new DpsError('CANCELLED', 'the collector is stopping'))
     await this.#worker.stop()
     await this.#collecting.close()
   }
 
-  /** Call it when a write was refused. The next background run then comes within seconds, and keeps no cache. */
+  /**
+   * Schedules a background run within seconds that also drops the cache. Call it when a write has
+   * been rejected for lack of space.
+   */
   collectSoon(): void {
-    // Without background runs, nothing would end the hurry.
+    // Without background runs, nothing would ever clear the flag.
     this.#wasRefused = this.#intervalMs > 0
   }
 
   /**
-   * Frees the garbage and the cache now, because a write waits. Does nothing if there are no background runs.
+   * Frees garbage and the cache immediately for a write that is waiting for space. Does nothing if
+   * background runs are disabled.
    *
-   * @returns the bytes that were gained
+   * @returns the number of bytes freed
    * @throws UNAVAILABLE if nothing may be freed yet
    */
   async makeRoom(): Promise<number> {
@@ -226,12 +296,12 @@ export class Collector implements Part {
     return Math.max(freed.bytes, freed.reclaimedBytes)
   }
 
-  /** Returns the reason why garbage collection has halted, if it has. */
+  /** Returns the reason why garbage collection has halted, or an empty list. */
   problems(): DpsError[] {
     return this.#halted === undefined ? [] : [this.#halted]
   }
 
-  /** Runs `work` while no collection runs. */
+  /** Runs `work` with exclusive access, so that it never overlaps with a collection. */
   exclusive<T>(work: () => Promise<T>): Promise<T> {
     return this.#collecting.run(work)
   }
@@ -241,11 +311,12 @@ export class Collector implements Part {
     const isDue = this.#isDue(changes())
     const haveEnded = !isDue && this.#haveChangesEnded(changes())
     if (isDue || haveEnded) {
-      // Ends the leases of finished and failed uploads. Without a quorum, the rest can be freed all the same.
+      // Releases the leases of finished and failed uploads. Without a quorum this fails, but the
+      // remaining garbage can still be freed.
       await settled?.({ signal }).catch(() => signal.throwIfAborted())
     }
     if (haveEnded) {
-      // If this fails, for example on a full disk, the next run tries again and reports it.
+      // If this fails, for example on a full disk, the next run retries and reports the error.
       await this.#collecting
         .run(() => this.#search({ signal }).sort())
         .catch(() => signal.throwIfAborted())
@@ -262,7 +333,10 @@ export class Collector implements Part {
     return Math.min(LOOK_MS, this.#intervalMs)
   }
 
-  /** True once after changes. Leases, reference counts and groups that are written then don't wake the disk later. */
+  /**
+   * Returns true once after each burst of changes. Writing the leases, reference counts and groups
+   * at that point avoids waking the disk for them later.
+   */
   #haveChangesEnded(changes: number): boolean {
     const nowMs = this.#clock.monotonicMs()
     if (changes !== this.#seen.changes) this.#seen = { changes, endsMs: nowMs + QUIET_MS }
@@ -281,22 +355,23 @@ export class Collector implements Part {
     } else if (hasChanged && this.#components.isShort?.())
       waitMs = Math.max(LOOK_MS, tookMs / SHARE_IF_FULL)
     else if (hasChanged) waitMs = Math.max(CHANGED_INTERVAL_MS, tookMs / SHARE)
-    // An idle node wakes its disks for all regular work at once.
+    // An idle node aligns all its periodic work, so that its disks only wake up once.
     else if (hasPassedMultipleOf(Math.max(DISK_REST_MS, waitMs), this.#clock, endedMs)) return true
     return this.#clock.monotonicMs() - endedMs >= Math.min(waitMs, this.#intervalMs)
   }
 
-  /** True if the node needs its space, so that it keeps no cache. */
+  /** True if the node is short of space and therefore keeps no cache. */
   get isNearlyFull(): boolean {
     return this.#wasRefused || this.#components.isNearlyFull?.() === true
   }
 
   /**
-   * Frees everything that nothing keeps, then gives the space back to the disk. Progress events
-   * count the checked chunks.
+   * Frees all chunks that nothing references or protects, and returns the space to the file system.
+   * Progress events count the chunks checked.
    *
-   * @throws DATA_LOSS when a pinned manifest cannot be read: its children are unknown, so nothing
-   * is freed. INTERNAL if an assertion has failed since the start.
+   * @throws DATA_LOSS if a pinned manifest cannot be read. Its children are then unknown, so
+   *   nothing is freed.
+   * @throws INTERNAL if an assertion has failed since startup
    */
   async *collect(options: CollectOptions = {}): AsyncGenerator<CollectEvent> {
     const controller = childController(options.signal)
@@ -370,7 +445,9 @@ export class Collector implements Part {
     return new GarbageSearch(this.#components, { ...init, isFull })
   }
 
-  /** Frees all garbage, and the oldest chunks of the cache until the rest fits. */
+  /**
+   * Frees all garbage, and evicts the oldest cached chunks until the cache fits within its limit.
+   */
   async #trim(signal: AbortSignal, { isPressed = false } = {}): Promise<Freed> {
     const { store, references, check } = this.#components
     await check?.({ signal })
@@ -379,7 +456,7 @@ export class Collector implements Part {
       const { capacityBytes } = await store.stats({ signal })
       const isFull = isPressed || this.isNearlyFull
       const cacheBytes = isFull ? 0 : this.#cacheBytesMax || Math.floor(capacityBytes / CACHE_SHARE)
-      // A full disk is worth the space that earlier runs have left between the chunks.
+      // On a full disk, it is worth reclaiming the gaps that earlier runs left between chunks.
       const mustReclaim = isPressed || (isFull && !this.#last.wasFull)
       const isStreaming = this.#components.isShort?.() === true
       const share = isPressed ? ENOUGH_SHARE : isStreaming ? 0 : Number.POSITIVE_INFINITY
@@ -388,7 +465,11 @@ export class Collector implements Part {
     })
   }
 
-  /** @param options.mustReclaim also if nothing is freed. An earlier run may have been interrupted before that step */
+  /**
+   * Deletes the chunks that the search nominates, and then reclaims their space.
+   * @param options.mustReclaim reclaims space even if nothing was freed, because an earlier run may
+   *   have been interrupted before that step
+   */
   async #free(
     search: GarbageSearch,
     sweep: Sweep,
@@ -438,11 +519,12 @@ export class Collector implements Part {
         isDone = isAll || freed.chunks === before
       }
     } catch (error) {
-      // The space of what was freed so far lets the next run go on.
+      // Reclaiming what has been freed so far lets the next run continue.
       if (error instanceof DiskFullError) await reclaim().catch(() => {})
       throw error instanceof AssertionError ? await this.#halt(error) : error
     }
-    // Only now: a reclaim copies garbage that is not freed yet to the end of the log, where this sweep can't free it.
+    // Reclaiming must come last, because it copies garbage that has not been freed yet to the end
+    // of the log, where this sweep cannot free it.
     if (freed.chunks > 0 || options.mustReclaim) freed.reclaimedBytes = await reclaim()
     sweep.collected()
     if (erases && hasSkippedDisk) {
@@ -459,10 +541,11 @@ export class Collector implements Part {
   }
 
   /**
-   * Deletes those of the unreferenced chunks that the sweep allows, and logs them in one line. It first asserts the
-   * conditions of docs/internals/deletion.md against their sources, instead of the counts and the sweep's summary.
+   * Deletes the unreferenced chunks that the sweep allows, and logs them in one line. It first
+   * asserts the conditions in docs/internals/deletion.md against the primary records, instead of
+   * relying on the reference counts and the sweep's summary.
    *
-   * @throws AssertionError
+   * @throws AssertionError if a condition does not hold
    */
   async #delete(
     candidates: readonly ChunkInfo[],
@@ -474,7 +557,8 @@ export class Collector implements Part {
   ): Promise<ChunkTotals> {
     const { store, references } = this.#components
     const cidText = ({ kind, digest }: ChunkInfo) => formatCid(cidOf(kind, digest))
-    // The whole batch is checked first, because it may also contain the chunks below such a root.
+    // The whole batch is checked before anything is deleted, because it may also contain the chunks
+    // below an overlooked root.
     const roots = await references.overlookedRoots(candidates.map(({ digest }) => digest))
     const keys = new Set(roots.map(digestKey))
     const root = candidates.find(
@@ -486,7 +570,8 @@ export class Collector implements Part {
     )
     const examples: string[] = []
     let failure: unknown
-    // The store can't handle an exception in the middle of a batch, so it is thrown afterwards.
+    // The store cannot handle an exception in the middle of a batch, so the error is thrown
+    // afterwards.
     const isGarbage = (chunk: ChunkInfo) => {
       if (failure !== undefined || !sweep.mayFree(chunk)) return false
       try {
@@ -499,7 +584,7 @@ export class Collector implements Part {
         failure = error
         return false
       }
-      // The log must not keep a trace of purged bytes.
+      // Purged data must leave no trace in the log.
       if (examples.length < LOGGED_CIDS && !options.erases) examples.push(cidText(chunk))
       return true
     }
@@ -509,7 +594,10 @@ export class Collector implements Part {
     return freed
   }
 
-  /** Stops all deletions until the next start, which rebuilds the reference counts. Returns the error to report. */
+  /**
+   * Halts all deletions until the next restart, which rebuilds the reference counts. Returns the
+   * error to report.
+   */
   async #halt(cause: AssertionError): Promise<DpsError> {
     const message = `garbage collection has stopped to protect your files, so this node frees no space (${cause.message})`
     const hint =
@@ -522,7 +610,10 @@ export class Collector implements Part {
     return this.#halted
   }
 
-  /** The damaged chunks that nothing needs. They are not in the index, so they are in no group. */
+  /**
+   * Returns the quarantined chunks that nothing needs. They are not in the index, so they don't
+   * belong to any group.
+   */
   async #quarantined(search: GarbageSearch, signal: AbortSignal): Promise<ChunkInfo[]> {
     const damaged: ChunkInfo[] = []
     for await (const chunk of this.#components.store.damaged({ signal })) damaged.push(chunk)
@@ -550,7 +641,7 @@ function leasedSpaces({ leased }: UnreferencedSpace): LeasedSpace[] {
 }
 
 /**
- * Delivers the latest progress. A slow consumer misses some events but never delays the
+ * An async iterable of the latest progress. A slow consumer skips events but never delays the
  * collection.
  */
 class LatestProgress implements AsyncIterable<CollectEvent> {

@@ -1,13 +1,16 @@
-/** Says in words what takes the space of a full node, and how to free it. Pure. */
+/** Pure function that describes what is using the space on a full node, and how to free it. */
 import { humanBytes } from '../../base/index.js'
 import type { SpaceUse } from '../../metadata/index.js'
 
-/** Smaller parts are not worth a word. */
+/** Minimum fraction of the used space that a category needs in order to be mentioned. */
 const SHARE_MIN = 0.01
 
 /**
- * @returns `parts`: the large parts, the largest first, like `versions and trash 60 MiB, files 9 MiB`. `hint`: how to
- * free the largest of them that can be freed
+ * Describes a node's disk usage for error messages and alerts.
+ *
+ * @returns `parts`, the significant categories in descending order of size, such as
+ *   `versions and trash 60 MiB, files 9 MiB`, and `hint`, which says how to free the largest
+ *   category that can be freed
  */
 export function explainSpace(use: SpaceUse): { parts: string; hint: string | undefined } {
   const all = [

@@ -1,4 +1,7 @@
-/** Decides why each chunk without references is still there, and finds those that may be freed. */
+/**
+ * Sorts unreferenced chunks into groups by the reason why they are still stored, and finds those
+ * that can be freed.
+ */
 import { type AbortOptions, batches, DiskFullError } from '../../base/index.js'
 import { type Digest, digestKey } from '../../content/index.js'
 import {
@@ -26,24 +29,37 @@ export interface GarbageComponents {
     | 'endSharesOf'
     | 'arePublic'
   >
-  /** Tells which unreferenced chunks background runs may keep. @default all */
+  /**
+   * Identifies the unreferenced chunks that background runs may keep as cache.
+   * @default all unreferenced chunks
+   */
   cache?: Pick<CachedContents, 'find' | 'takeChanges' | 'blocksBelow' | 'forget'>
-  /** Tells which unreferenced chunks no collection may free, because files can't be read without them. @default none */
+  /**
+   * Identifies the unreferenced chunks that must never be freed, because some files would be
+   * unreadable without them.
+   * @default none
+   */
   lastCopies?: Pick<LastCopies, 'find'>
 }
 
 export interface GarbageSearchInit extends AbortOptions {
-  /** True if the node needs its space. */
+  /** True if the node is short of space. */
   isFull: boolean
-  /** False if the cache counts as garbage. @default true */
+  /**
+   * If false, cached chunks are treated as garbage.
+   * @default true
+   */
   keepsCache?: boolean
-  /** True if a sort must not stop early on a full disk. @default false */
+  /**
+   * If true, sorting does not stop early on a full disk.
+   * @default false
+   */
   sortsAll?: boolean
-  /** Called with the number of chunks that were checked since the last call. */
+  /** Called with the number of chunks checked since the previous call. */
   onChecked?(chunks: number): void
 }
 
-/** What the groups of unreferenced chunks contain. Last copies are left out. */
+/** Totals for each group of unreferenced chunks, excluding last copies. */
 export interface UnreferencedSpace {
   garbage: ChunkTotals
   cache: ChunkTotals
@@ -54,25 +70,40 @@ type Free = (chunks: UnreferencedChunk[]) => Promise<void>
 
 const GARBAGE = 'garbage'
 const CACHE = 'cache'
-/** Followed by the id of the lease. The group is read again when that lease has ended. */
+/**
+ * Prefix of the group for leased chunks, followed by the lease id. The group is sorted again when
+ * that lease ends.
+ */
 const LEASE = 'lease '
-/** Followed by an id of the files that can't be read. The group is read again when those have changed. */
+/**
+ * Prefix of the group for last copies, followed by a fingerprint of the unreadable files. The group
+ * is sorted again when that set of files changes.
+ */
 const LAST_COPIES = 'last '
-/** Number of chunks that are freed together. Each time, the store waits for its disks. */
+/** Number of chunks freed per batch. The store waits for its disks after each batch. */
 const FREED_TOGETHER = 8192
-/** On a full disk, a sort stops at so much garbage: each chunk in a group takes about 100 bytes in `meta/`. */
+/**
+ * Number of garbage chunks at which sorting stops on a full disk, because each sorted chunk takes
+ * about 100 bytes in `meta/`.
+ */
 const FULL_GARBAGE_CHUNKS_MAX = 32_768
 
-/** One look at the unreferenced chunks. Only one may run at a time. */
+/** A single pass over the unreferenced chunks. Only one may run at a time. */
 export class GarbageSearch {
   readonly #components: GarbageComponents
   readonly #init: GarbageSearchInit
   readonly #options: AbortOptions
-  /** These three read much, so they wait until a chunk needs them. */
+  /**
+   * This lookup and the next two are expensive, so they are computed lazily when a chunk first
+   * needs them.
+   */
   #isCached: Promise<ChunkPredicate> | undefined
   #unreadable: ReturnType<LastCopies['find']> | undefined
   #isLast: Promise<ChunkPredicate> | undefined
-  /** True after a write was refused. The groups are then out of date, and a later search corrects them. */
+  /**
+   * True once a write has failed because the disk is full. The groups are then out of date until a
+   * later search corrects them.
+   */
   #wasRefused = false
 
   constructor(components: GarbageComponents, init: GarbageSearchInit) {
@@ -82,16 +113,18 @@ export class GarbageSearch {
   }
 
   /**
-   * Brings the groups up to date. Reads only chunks that are new, or have lost their reason to stay.
+   * Brings the groups up to date. Reads only the chunks that are new or whose reason for being kept
+   * no longer applies.
    *
-   * @returns false if it has stopped early. Call it again when the garbage is freed
-   * @throws DATA_LOSS if a referenced manifest can't be read, because its children are unknown then
+   * @returns false if it stopped early, in which case call it again after freeing the garbage
+   * @throws DATA_LOSS if a referenced manifest cannot be read, because its children are then
+   *   unknown
    */
   async sort(): Promise<boolean> {
     const { references, cache } = this.#components
     const { unreferenced } = references
     const { isFull, keepsCache = true, sortsAll, onChecked } = this.#init
-    // The references are incomplete, so the whole store may look like garbage.
+    // While the references are incomplete, the whole store could look like garbage.
     if (references.keepsEverything) return false
     const regroup = (digests: AsyncIterable<Digest>, groupOf: GroupOf) =>
       unreferenced.regroup(digests, groupOf, this.#options)
@@ -111,7 +144,7 @@ export class GarbageSearch {
     return true
   }
 
-  /** Whether the reason for which the chunks of a group stayed has ended. */
+  /** Checks whether the reason for keeping the chunks in a group no longer applies. */
   async #hasEnded(group: string): Promise<boolean> {
     if (group.startsWith(LEASE)) return this.#leaseOf(group) === undefined
     return group.startsWith(LAST_COPIES) && group !== LAST_COPIES + (await this.#last())?.id
@@ -145,14 +178,15 @@ export class GarbageSearch {
   }
 
   /**
-   * Sorts, and passes the garbage to `free`. Then it does so with the oldest chunks of the cache, until the rest fits. The
-   * index, the references and the leases are checked first. `free` must ask {@link Sweep.mayFree} once more in the turn in
-   * which it marks a chunk for deletion.
+   * Sorts the chunks and passes the garbage to `free`, followed by the oldest cached chunks until
+   * the cache fits within `cacheBytes`. Candidates are first checked against the index, the
+   * references and the leases. `free` must call {@link Sweep.mayFree} again in the same event loop
+   * turn in which it marks a chunk for deletion.
    *
-   * It also works while `meta/` is full, if the reference counts are up to date.
+   * This also works while `meta/` is full, provided that the reference counts are up to date.
    *
-   * @param cacheBytes the size of the cache that stays
-   * @returns false if the sort has stopped early. Then call it again
+   * @param cacheBytes the amount of cache to keep
+   * @returns false if sorting stopped early, in which case call it again
    */
   async free(cacheBytes: number, free: Free): Promise<boolean> {
     const { references } = this.#components
@@ -162,7 +196,7 @@ export class GarbageSearch {
     if (cacheBytes === 0) await this.#freeAll(unreferenced.list(CACHE), this.#unlessCached, free)
     else await this.#evict(cacheBytes, free)
     if (!this.#wasRefused) return isSorted === true
-    // Chunks whose release can't be counted are in no list.
+    // Chunks whose release cannot be counted do not appear in any list.
     await references.settleOrThrow(this.#options)
     const groupOf = cacheBytes === 0 ? this.#unlessCached : this.#groupOf
     for (const group of (await unreferenced.totals()).keys()) {
@@ -177,7 +211,10 @@ export class GarbageSearch {
     this.#wasRefused = true
   }
 
-  /** A content leaves the cache together with its first block. Without that, nothing could find its other chunks. */
+  /**
+   * Evicts the oldest cached chunks until the cache fits within `cacheBytes`. Evicting an object's
+   * root block evicts the whole object, because its other chunks cannot be found without the root.
+   */
   async #evict(cacheBytes: number, free: Free): Promise<void> {
     const { references, cache } = this.#components
     const { unreferenced } = references
@@ -191,7 +228,10 @@ export class GarbageSearch {
     await this.#freeAll(unreferenced.list(GARBAGE), this.#unlessCached, free)
   }
 
-  /** Frees those of the chunks that `groupOf` calls garbage, and corrects the groups of all. */
+  /**
+   * Frees the chunks that `groupOf` classifies as garbage, and updates the groups of all the given
+   * chunks.
+   */
   async #freeAll(digests: AsyncIterable<Digest>, groupOf: GroupOf, free: Free): Promise<void> {
     const { references, cache } = this.#components
     const regroup = (some: Digest[], wereFreed: boolean) =>
@@ -215,7 +255,7 @@ export class GarbageSearch {
     }
   }
 
-  /** Returns those of the chunks that are garbage, without a look at the index. */
+  /** Returns the given chunks that are garbage, without consulting the index. */
   async garbageAmong(chunks: readonly ChunkInfo[]): Promise<ChunkInfo[]> {
     const { references } = this.#components
     if (chunks.length === 0) return []
@@ -235,9 +275,10 @@ export class GarbageSearch {
   }
 
   /**
-   * Ends the sharing of the fetched copies that begin with these chunks.
+   * Stops sharing the fetched copies whose roots are among the given chunks.
    *
-   * @returns the chunks without the manifests of other shared copies. Their sharing could only end with a recount
+   * @returns the chunks, minus the manifests of other shared copies. If those were freed, only a
+   *   recount could end their sharing.
    */
   async #unshare(chunks: readonly UnreferencedChunk[]): Promise<UnreferencedChunk[]> {
     const { references } = this.#components
@@ -250,15 +291,16 @@ export class GarbageSearch {
     return chunks.filter((chunk) => !staying.has(chunk))
   }
 
-  /** The totals of the groups. */
+  /** Returns the total number and size of the chunks in each group. */
   async space(): Promise<UnreferencedSpace> {
     return this.#spaceOf(await this.#components.references.unreferenced.totals())
   }
 
   /**
-   * Like {@link space}, and adds the chunks that a sort has left, for example because the disk is full.
+   * Returns the same totals as {@link space}, but also includes the chunks that are still unsorted,
+   * for example because the disk is full.
    *
-   * @param counts chooses among these chunks
+   * @param counts selects which unsorted chunks to include
    */
   async spaceWithUnsorted(counts: ChunkPredicate): Promise<UnreferencedSpace> {
     const { unreferenced } = this.#components.references
@@ -269,7 +311,10 @@ export class GarbageSearch {
     return this.#spaceOf(totals)
   }
 
-  /** A dry run of {@link free} that keeps no cache: `garbage` is what would be freed. */
+  /**
+   * Performs a dry run of {@link free} without keeping any cache. `garbage` in the result is what
+   * would be freed.
+   */
   async spaceToFree(sweep: Sweep): Promise<UnreferencedSpace> {
     const { unreferenced } = this.#components.references
     const totals = await unreferenced.totals()
@@ -305,18 +350,22 @@ export class GarbageSearch {
   }
 }
 
-/** Returns why a batch that {@link GarbageSearch.free} has nominated may be deleted, for the log. */
+/** Returns the reason to log for deleting a batch that {@link GarbageSearch.free} has nominated. */
 export function reasonToFree(chunks: readonly UnreferencedChunk[]): string {
   return chunks.every(({ group }) => group === CACHE)
     ? 'evicted from the cache'
     : 'no pin, placement or lease needs them'
 }
 
-/** For writes that a collection can do without: on a full disk, it is needed most. */
+/**
+ * Swallows a `DiskFullError` and rethrows any other error. Use it for writes that garbage
+ * collection can do without, because collection is needed most when the disk is full.
+ */
 export function unlessDiskFull(error: unknown): void {
   if (!(error instanceof DiskFullError)) throw error
 }
 
+/** Yields the digest of each chunk. */
 export async function* digestsOf(
   chunks: AsyncIterable<ChunkInfo> | Iterable<ChunkInfo>,
 ): AsyncGenerator<Digest> {

@@ -1,4 +1,4 @@
-/** Calculates how much space the removal of entries would free on this node. Changes nothing. */
+/** Computes how much space deleting entries would free on this node, without changing anything. */
 import { type AbortOptions, toDpsError } from '../../base/index.js'
 import { cidOfBytes } from '../../content/index.js'
 import {
@@ -20,10 +20,16 @@ export interface ImaginedRemovalsInit {
   peerId: string
 }
 
+/**
+ * Simulates a sequence of deletions. Shared data counts as freed only when its last reference is
+ * removed.
+ */
 export class ImaginedRemovals {
   readonly #init: ImaginedRemovalsInit
   readonly #unplace: ReturnType<References['simulateUnplace']>
-  /** For contents that are still needed, the number of references that they have lost. */
+  /**
+   * Number of references that each object has lost so far, for objects that are still referenced.
+   */
   readonly #lost = new Map<string, number>()
 
   constructor(init: ImaginedRemovalsInit) {
@@ -31,7 +37,10 @@ export class ImaginedRemovals {
     this.#unplace = init.references.simulateUnplace()
   }
 
-  /** Takes one more file or folder. @returns the bytes that are then free in addition */
+  /**
+   * Simulates deleting one more file or folder.
+   * @returns the number of additional bytes that this would free
+   */
   async remove(
     entry: { kind: string; fileId?: FileId; directoryId?: DirectoryId },
     options: AbortOptions = {},
@@ -52,7 +61,7 @@ export class ImaginedRemovals {
           }
         }
       } catch (error) {
-        // The folder was dropped meanwhile.
+        // NOT_FOUND means that the folder was dropped in the meantime.
         if (toDpsError(error).code !== 'NOT_FOUND') throw error
       }
     }

@@ -1,12 +1,13 @@
 /**
- * Saves files of which this node has the last bytes by chance: as a cache, or as a whole copy that was released when the
- * file was erasure coded.
+ * Rescues files of which this node happens to have the last copy, either in its cache or as a full
+ * copy that was released when the file was erasure-coded.
  *
- * The collector frees no chunk of a file that can't be read from its holders, or that its vault is known to have lost. Unless
- * this node needs the space, it also keeps the files of an extent that it has left while they wait for their second copy.
+ * The collector never frees a chunk of a file that cannot be read from its holders, or that its
+ * vault is known to have lost. Unless this node is short of space, it also keeps the files of an
+ * extent that it no longer holds while they are waiting for their second copy.
  *
- * If the holders are no longer members, for example after `cluster recover`, and this node has all chunks, it becomes a holder.
- * Then the file gets its copies again like any other.
+ * If a file's holders are no longer members, for example after `cluster recover`, and this node has
+ * all its chunks, this node becomes a holder. The file is then re-replicated like any other.
  */
 
 import { createHash } from 'node:crypto'
@@ -45,34 +46,49 @@ import type { CachedContents, ChunkPredicate } from './cached-contents.js'
 export interface LastCopiesComponents extends WorkerComponents {
   metadata: Pick<Metadata, 'read' | 'execute' | 'onApplied'>
   members(): ReadonlyMap<string, CopyMember>
-  /** Contents that a member has lost as their last holder. It reports only the first few. */
+  /**
+   * Returns the objects that a member has lost while being their last holder. A member reports only
+   * the first few.
+   */
   lostBy(peerId: string): readonly FileId[]
   cache: Pick<CachedContents, 'chunksOf'>
-  /** Without it, and until it has its index, all extents are read. */
+  /** Provides the extent index. If it is omitted or still loading, all extents are read instead. */
   overview?: Pick<ExtentOverview, 'index'>
-  /** Whether all chunks of a content are on this disk, and durable. */
+  /** Checks whether all chunks of an object are durably stored on this node. */
   isComplete(fileId: FileId, options: AbortOptions): Promise<boolean>
-  /** Runs `work` while no collection runs, and until this node keeps what `work` has placed on it. */
+  /**
+   * Runs `work` with garbage collection blocked, and keeps it blocked until this node has recorded
+   * whatever `work` placed on it.
+   */
   protecting(work: () => Promise<void>, options: AbortOptions): Promise<void>
 }
 
-/** Files that can't be read from their holders, or may turn out so. */
+/**
+ * The set of files that cannot be read from their holders, or that may turn out to be unreadable.
+ */
 export interface UnreadableFiles {
-  /** Changes when they or their extents change. */
+  /** Fingerprint that changes whenever the files or their extents change. */
   id: string
-  /** Returns a test for whether a chunk may be a last copy, which the collector must not free. Reads their manifests. */
+  /**
+   * Reads the files' manifests, and returns a predicate that tests whether a chunk may be a last
+   * copy, which the collector must not free.
+   */
   chunks(): Promise<ChunkPredicate>
 }
 
 const LOOK_MS = 2_000
 
+/**
+ * Service that protects possible last copies from garbage collection, and claims them if their
+ * holders have left the cluster.
+ */
 export class LastCopies extends WorkerPart implements Part {
   readonly serviceId = 'last-copies'
   readonly #components: LastCopiesComponents
   readonly #peerId: string
   readonly #log: Log
   protected readonly worker: PacedWorker
-  /** The peer ids of the members at the last complete look. */
+  /** Peer ids of the members at the time of the last complete scan. */
   #looked = ''
 
   constructor(components: LastCopiesComponents, { peerId }: { peerId: string }) {
@@ -91,10 +107,10 @@ export class LastCopies extends WorkerPart implements Part {
   }
 
   /**
-   * Returns undefined if there are none.
+   * Finds the files whose local chunks may be their last copy. Returns undefined if there are none.
    *
-   * @param options.isFull true if this node needs the space. Then the copies on members that are away or may have
-   * unnamed losses count too, and one copy is enough
+   * @param options.isFull true if this node is short of space. Copies on members that are offline
+   *   or may have unreported losses then count too, and a single copy is enough.
    */
   async find({
     isFull,
@@ -110,7 +126,8 @@ export class LastCopies extends WorkerPart implements Part {
         : members.get(peerId)?.answers === true && lostBy(peerId).length < REPORTED_LOST_MAX)
     const search = { ...options, index: overview?.index }
     const unreadable = await unreadableExtents(view, counts, search)
-    // A holder that lacks one file can be dropped with all the others, before their last copy was read.
+    // A holder that is missing one file can be dropped for the whole extent, before the last copy
+    // of the other files has been read.
     const awaiting = isFull ? [] : await extentsAwaitingCopy(view, counts, this.#peerId, search)
     const replaced = isFull ? [] : this.#awaitedSlices(view)
     const found = [...unreadable, ...awaiting, ...replaced]
@@ -136,8 +153,9 @@ export class LastCopies extends WorkerPart implements Part {
   }
 
   /**
-   * The erasure coded extents that this node must still fetch, if it is a spare that was complete. Its earlier whole copies
-   * of their files are part of what `status` has promised.
+   * Returns the erasure-coded extents that this node still has to fetch, if it is a spare that was
+   * once complete. Its earlier full copies of those files are part of the completeness that
+   * `status` has reported.
    */
   #awaitedSlices(view: View) {
     const index = this.#components.overview?.index
@@ -152,10 +170,13 @@ export class LastCopies extends WorkerPart implements Part {
     })
   }
 
-  /** The losses that no extent shows: those of vaults, and of last holders. By {@link keyOf}. */
+  /**
+   * Returns the losses that are not visible in any extent, namely those in vaults and on last
+   * holders, as {@link keyOf} keys.
+   */
   async #lostContents(view: View, options: AbortOptions): Promise<Set<string>> {
     const { members, lostBy } = this.#components
-    // A report may be older than a purge.
+    // A report may predate a purge, so objects that no longer exist are ignored.
     const reported = [...members().keys()]
       .flatMap(lostBy)
       .filter((fileId) => contentOf(view, fileId))
@@ -174,12 +195,14 @@ export class LastCopies extends WorkerPart implements Part {
     const isMember = (peerId: string) => members.has(peerId)
     const found = await unreadableExtents(view, isMember, { ...options, index: overview?.index })
     for (const { extent, record } of found) {
-      // The read may have waited long for a quorum. If a holder has joined meanwhile, the next look decides.
+      // The read may have waited a long time for a quorum. If a holder has joined in the meantime,
+      // the next scan decides.
       const now = this.#components.members()
       if (record.holders.some(({ peerId }) => now.has(peerId) && !members.has(peerId))) continue
       await this.#rescue(await filesOf(view, extent, options), options)
     }
-    // A reader has the blocks of a segmented file, but not those of its segments.
+    // A node that has read a segmented file has the file's own blocks, but not those of its
+    // segments.
     for await (const { fileId } of found.length > 0 ? segmentedFiles(view, options) : []) {
       const now = this.#components.members()
       if (copiesCount(view, fileId, (peerId) => now.has(peerId)) === 0)
@@ -195,7 +218,8 @@ export class LastCopies extends WorkerPart implements Part {
     for (const fileId of fileIds) if (await isComplete(fileId, options)) complete.push(fileId)
     if (complete.length === 0) return
     await protecting(async () => {
-      // A collection that began before the holders left may have freed chunks since.
+      // Check again, because a collection that started before the holders left may have freed
+      // chunks since.
       for (const fileId of complete) {
         if (await isComplete(fileId, options)) continue
         throw new DpsError('ABORTED', 'chunks of a last copy were freed meanwhile')

@@ -1,8 +1,10 @@
 /**
- * Tells how much of this node's space only the past needs: versions, the trash, and parts of unfinished uploads.
+ * Measures how much of this node's space is used only by earlier versions, the trash, and the parts
+ * of unfinished uploads.
  *
- * Because of deduplication, the exact answer needs the manifests of all past versions. So a large past is only read
- * again when an eighth as much has changed. Until then, the last result follows the cluster's counters.
+ * Because of deduplication, an exact result requires reading the manifests of all earlier versions.
+ * A large history is therefore measured again only after an eighth of it has changed. Until then,
+ * the last result is extrapolated from the cluster's counters.
  */
 
 import type { CID } from 'multiformats/cid'
@@ -27,25 +29,28 @@ import { ImaginedRemovals } from './imagined-removals.js'
 
 export interface PastMeterComponents {
   references: Pick<References, 'simulateUnplace'>
-  /** Stores the last measurement of a large past. */
+  /** Persists the last measurement if the history is large. */
   table: Pick<Table, 'get' | 'put'>
-  /** The cluster's time. */
+  /** Clock that returns the cluster time. */
   clock: WallClock
 }
 
 const KINDS = ['past', 'history', 'uploads'] as const
 
-/** Bytes for each kind. `history` has the versions that only sealed states need, and `past` all others. */
+/**
+ * Bytes used per category. `history` covers the earlier versions that only sealed states need, and
+ * `past` covers all other earlier versions.
+ */
 export type PastBytes = Record<(typeof KINDS)[number], number>
 
-/** Numbers that are known without reading anything. */
+/** Counters that are available without a scan. */
 interface Counters {
-  /** The sizes in the whole cluster, without deduplication. */
+  /** Sizes across the whole cluster, before deduplication. */
   cluster: PastBytes
   entries: number
-  /** Grows with each new past version. */
+  /** Sequence number that increases whenever a file version is replaced or deleted. */
   nextNumber: number
-  /** The chunks on this node that something refers to. */
+  /** Total size of the referenced chunks on this node. */
   referencedBytes: number
 }
 
@@ -54,12 +59,19 @@ interface Measurement extends Counters {
 }
 
 const KEY = 'past-space'
-/** Work is counted in steps: one for each entry, and one for so many bytes, the usual size of a chunk. */
+/**
+ * Number of bytes that count as one step of work, which is the usual size of a chunk. Each entry
+ * also counts as one step.
+ */
 const STEP_BYTES = 256 * 1024
-/** A past of at most so many steps is read each time. */
+/** Number of steps up to which the history is small enough to be measured exactly every time. */
 const SMALL_STEPS = 256
 const CHANGED_SHARE = 1 / 8
 
+/**
+ * Measures, or estimates from an earlier measurement, the local space used by earlier versions and
+ * unfinished uploads.
+ */
 export class PastMeter {
   readonly #components: PastMeterComponents
   readonly #peerId: string
@@ -70,13 +82,18 @@ export class PastMeter {
     this.#peerId = peerId
   }
 
-  /** Lets the next measurement read the past. */
+  /** Discards the saved measurement, so that the next one reads all earlier versions. */
   async forget(): Promise<void> {
     this.#last = undefined
     await this.#components.table.put(KEY, Buffer.from('null'))
   }
 
-  /** @param options.onPast called for each content that no current file needs, if the past is read */
+  /**
+   * Returns the bytes used on this node in each category. The result is an estimate if the history
+   * is large and has changed little.
+   * @param options.onPast called for each object that no current file needs, but only during an
+   *   exact measurement
+   */
   async measure(
     view: View,
     referencedBytes: number,
@@ -94,7 +111,7 @@ export class PastMeter {
       return bytesOf((kind) => Math.max(0, last.here[kind] + Math.round(change(kind))))
     }
     this.#last = { ...now, here: await this.#read(view, options) }
-    // A full disk may refuse this.
+    // This write may fail on a full disk.
     await table.put(KEY, Buffer.from(JSON.stringify(this.#last))).catch(() => {})
     return this.#last.here
   }
@@ -153,7 +170,7 @@ function sumOf(bytes: PastBytes): number {
   return KINDS.reduce((sum, kind) => sum + bytes[kind], 0)
 }
 
-/** The folder with the parts of unfinished S3 uploads, if there is one. */
+/** Returns the folder that holds the parts of unfinished S3 uploads, if it exists. */
 function multipartFolder(view: View) {
   try {
     return statEntry(view, { directoryId: ROOT_DIRECTORY, names: [UPLOADS_FOLDER] })

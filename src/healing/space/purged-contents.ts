@@ -1,6 +1,7 @@
 /**
- * Deletes the bytes of purged contents from this node. Without it, the collector would keep them as a cache for some
- * time. A purge is done when a collection has run on all disks, and no disk has bytes left to erase.
+ * Erases the data of purged files from this node. Otherwise the collector would keep that data
+ * cached for some time. A purge is complete once a garbage collection has run on all disks and no
+ * disk has any bytes left to erase.
  */
 
 import type { CID } from 'multiformats/cid'
@@ -35,31 +36,38 @@ export interface PurgedContentsComponents {
   store: Pick<ChunkStore, 'has'>
   disks: Pick<Disks, 'unerased'>
   collector: Pick<Collector, 'collect'>
-  /** Removes the thumbnail of a content, and all else that was derived from it. */
+  /** Removes a file's thumbnail and everything else that was derived from it. */
   forgetPicture(cid: string): Promise<void>
-  /** Stores which purges are done. */
+  /** Persists which purges have been completed on this node. */
   table: Pick<Table, 'get' | 'put'>
   clock: Clock
   timers: Timers
   log: Log
 }
 
-/** Time until the next attempt, if something on this node still needs the bytes. */
+/** Delay before the next attempt if something on this node still needs the purged data. */
 const RETRY_MS = 60 * 60_000
-/** Longest time between two attempts after a failure. Each one drops the cache. */
+/** Maximum delay between retries after a failure. Each attempt drops the cache. */
 const FAILED_RETRY_MS_MAX = 15 * 60_000
 const KEY = 'purge'
 const NO_PURGE = Buffer.alloc(0)
 
+/**
+ * Service that watches the replicated state for purges and erases the purged data from this node's
+ * disks.
+ */
 export class PurgedContents extends WorkerPart implements Part {
   readonly serviceId = 'purged-contents'
   readonly #components: PurgedContentsComponents
   protected readonly worker: PacedWorker
-  /** Counts the purges, and the purged contents that were released. */
+  /**
+   * Number of erase requests made and completed. Each purge counts as a request, as does each later
+   * release of a purged object.
+   */
   readonly #requests = { made: 0, done: 0 }
-  /** Whether the worker has found a purge that is not done. Undefined until it has looked. */
+  /** Whether the worker has found an unfinished purge. Undefined until it has checked. */
   #isBehind: boolean | undefined
-  /** Why the last attempt has not finished a purge. */
+  /** The error that prevented the last attempt from finishing a purge. */
   #failure: DpsError | undefined
 
   constructor(components: PurgedContentsComponents) {
@@ -69,7 +77,8 @@ export class PurgedContents extends WorkerPart implements Part {
       name: 'purge',
       follow: () => [
         components.metadata.onApplied((keys, state) => {
-          // A segment or a slice with purged bytes is released later, when it has been rewritten.
+          // A segment or slice that contains purged data is released later, after it has been
+          // rewritten.
           if (keys === 'all') this.#isBehind = undefined
           else if (keys.some((key) => isPurgeKey(key) || isPurgedAndGone(state, key)))
             this.#requests.made++
@@ -86,21 +95,27 @@ export class PurgedContents extends WorkerPart implements Part {
     })
   }
 
-  /** Why a purge is waiting on this node. */
+  /** Returns the reason why a purge is stalled on this node, or an empty list. */
   problems(): { message: string; hint: string }[] {
     if (this.#failure === undefined) return []
     const { message, hint = '' } = this.#failure
     return [{ message: `purged bytes may still be on this node: ${message}`, hint }]
   }
 
-  /** Whether a purge is not done on this node, or may not be. Also answers while the worker doesn't run. */
+  /**
+   * Checks whether a purge is, or may be, unfinished on this node. Works even while the worker is
+   * not running.
+   */
   async isPending(options: AbortOptions): Promise<boolean> {
     if (this.#requests.made > this.#requests.done) return true
     const compare = async () => !(await this.#isNoted((await this.#purges(options)).latest))
     return this.#isBehind ?? compare().catch(() => true)
   }
 
-  /** @throws NOT_FOUND if the content was purged, and isn't stored here for another reason */
+  /**
+   * Checks that an object has not been purged.
+   * @throws NOT_FOUND if it was purged and is not stored on this node for another reason
+   */
   async check(cid: CID, options: AbortOptions): Promise<void> {
     const { metadata, store } = this.#components
     const view = await metadata.read({ ...options, stale: true })
@@ -112,7 +127,7 @@ export class PurgedContents extends WorkerPart implements Part {
     throw new DpsError('NOT_FOUND', `${formatCid(cid)} was purged on ${day}`)
   }
 
-  /** Whether the content was purged, and nobody has put it again. */
+  /** Checks whether an object was purged and has not been stored again since. */
   async isGone({ bytes }: CID): Promise<boolean> {
     const view = await this.#components.metadata.read({ stale: true })
     return purgeOf(view, bytes) !== undefined && contentOf(view, bytes) === undefined
@@ -122,14 +137,16 @@ export class PurgedContents extends WorkerPart implements Part {
     const { log, forgetPicture, table } = this.#components
     const { made, done } = this.#requests
     const { latest, gone } = await this.#purges(options)
-    // The holders of an erasure coded file don't have its first block, so each purge needs a collection.
+    // Every purge needs a collection, because the holders of an erasure-coded file do not have its
+    // root block and so cannot tell whether they are affected.
     this.#isBehind ||= made > done || !(await this.#isNoted(latest))
     for (const cid of gone) await forgetPicture(formatCid(cid))
     if (!this.#isBehind) this.#failure = undefined
     if (!this.#isBehind && (await this.#stored(gone, options)) === 0) return undefined
     this.#isBehind = true
     await this.#erase(options)
-    // A repair of the index or of a volume brings freed records back. The first run has copied them, so this one finds them.
+    // Repairing the index or a volume can resurrect freed records. The first run has copied them,
+    // so this second run finds them.
     await this.#erase(options)
     await table.put(KEY, latest)
     this.#requests.done = made
@@ -141,7 +158,11 @@ export class PurgedContents extends WorkerPart implements Part {
     return RETRY_MS
   }
 
-  /** Also frees the cache, because chunks don't know to which contents they belong. @throws why bytes are left */
+  /**
+   * Runs a garbage collection that erases the freed data. It also drops the cache, because chunks
+   * do not record which files they belong to.
+   * @throws the reason why some data could not be erased
+   */
   async #erase(options: AbortOptions): Promise<void> {
     const { collector, disks } = this.#components
     for await (const _ of collector.collect({ ...options, erases: true }));
@@ -154,8 +175,10 @@ export class PurgedContents extends WorkerPart implements Part {
   }
 
   /**
-   * @returns `gone`: the purged contents that nobody has put again. `latest` changes with each purge, and when one of
-   * its contents is released. The latest time would not, after a clock that was ahead
+   * Reads the purges from the local replica.
+   * @returns `gone`, the purged objects that have not been stored again, and `latest`, a
+   *   fingerprint that changes with every purge and whenever a purged object is released. The time
+   *   of the latest purge would not work as a fingerprint after a clock had run ahead.
    */
   async #purges(options: AbortOptions): Promise<{ latest: Buffer; gone: CID[] }> {
     const view = await this.#components.metadata.read({ ...options, stale: true })
@@ -168,7 +191,7 @@ export class PurgedContents extends WorkerPart implements Part {
     }
   }
 
-  /** Counts those of the contents that are still on this disk. */
+  /** Counts how many of the given objects are still stored on this node. */
   async #stored(cids: readonly CID[], options: AbortOptions): Promise<number> {
     return (await this.#components.store.has(cids.map(digestOf), options)).filter(Boolean).length
   }

@@ -1,75 +1,110 @@
 /**
- * Back-pressure: a put to a full disk waits while garbage is collected, and while files move to the overflow vault. It
- * fails only when no more room will come. See docs/decisions/0145-back-pressure.md.
+ * Backpressure for full disks. A put waits while garbage is collected and files move to the
+ * overflow vault, and fails only when no more space can be expected. See
+ * docs/decisions/0145-back-pressure.md.
  */
 import { DiskFullError, DpsError, PacedWorker, type Part } from '../../base/index.js'
 import type { WorkerComponents } from '../../observability/index.js'
 import type { ChunkPutOptions, NewChunk, RoomQueue } from '../../store/index.js'
 
 export interface OverflowOutlook {
-  /** The name of the vault. */
+  /** Name of the overflow vault. */
   name: string
-  /** Why files don't move there, if that is known. */
+  /** Reason why files are not moving to the vault, if it is known. */
   failure?: string | undefined
-  /** False if this node has nothing that may move. */
+  /** False if this node has no files that are eligible to move to the vault. */
   canMove: boolean
 }
 
 export interface WaitingPutsComponents extends WorkerComponents {
-  /** Frees the garbage and the cache. @returns the bytes that were gained */
+  /**
+   * Frees garbage and cached data.
+   * @returns the number of bytes freed
+   */
   collect(): Promise<number>
-  /** Returns another number whenever there may be new garbage. */
+  /** Returns a counter that changes whenever there may be new garbage. */
   changes(): number
-  /** False if no disk works. Then waiting doesn't help. */
+  /** Returns false if no disk is working, in which case waiting would not help. */
   canStore(): boolean
-  /** Asks for files to move away. @returns undefined if there is no vault that takes them */
+  /**
+   * Requests that files be moved to the overflow vault.
+   * @returns undefined if there is no vault that accepts them
+   */
   overflow(): Promise<OverflowOutlook | undefined>
 }
 
-/** Interval at which the first waiting put is tried again. */
+/** Interval at which the put at the head of the queue is retried. */
 const LOOK_MS = 100
-/** Leases end without a change that could be seen. */
+/**
+ * Interval at which garbage collection is repeated even if nothing has changed, because leases
+ * expire without any observable change.
+ */
 const COLLECT_MS = 1000
-/** Puts fail finally if nothing could move for this long. Extents may just be on their way to their commit, or have left. */
+/**
+ * How long nothing must have been movable before puts fail permanently. The delay covers extents
+ * that are about to be committed or have just left the node.
+ */
 const IMMOVABLE_MS = 3000
-/** Puts fail if no room was gained for this long, and the vault is known to fail. */
+/** Time without any freed space after which puts fail, if the vault is known to be failing. */
 const FAILING_PATIENCE_MS = 30_000
-/** The same if no reason is known. One step may take this long on a slow line. */
+/**
+ * Time without any freed space after which puts fail, if no cause is known. A single step can take
+ * this long on a slow connection.
+ */
 const PATIENCE_MS = 10 * 60_000
-/** After this long without a refusal, the patience begins anew. Other nodes repeat their puts sooner. */
+/**
+ * Time without a rejected put after which the stall timer resets. Other nodes retry their puts
+ * sooner than this.
+ */
 const CALM_MS = 15_000
-/** Puts up to this size pass the queue if they fit. */
+/** Maximum size of a put that may bypass the queue if it fits on the disk. */
 const SMALL_BYTES = 256 * 1024
-/** If room comes at longer intervals, it is handed out evenly, so that no client's idle timeout fires. */
+/**
+ * If space is freed at intervals longer than this, puts are paced evenly so that no client hits its
+ * idle timeout.
+ */
 const PACED_FROM_MS = 5_000
 const PACED_MS_MAX = 2 * 60_000
-/** It is handed out in this share of the last interval, so that the pace can rise again. */
+/**
+ * Fraction of the last interval over which freed space is handed out. It is below 1 so that the
+ * rate can increase again.
+ */
 const PACED_SHARE = 0.8
 
 interface Waiter {
   bytes: number
   isBackground: boolean
-  /** The number of collections that had begun when it came. Only a later one can show that nothing can be freed. */
+  /**
+   * Number of collections that had started when the put was queued. Only a later collection can
+   * prove that nothing can be freed.
+   */
   collections: number
-  /** Settles the put, unless the disk is full: then it returns that error. */
+  /**
+   * Tries the put and settles it, unless the disk is still full, in which case that error is
+   * returned.
+   */
   attempt(): Promise<DiskFullError | undefined>
   fail(error: unknown): void
 }
 
+/** Queues the puts that hit a full disk, and retries them in order as space is freed. */
 export class WaitingPuts implements Part, RoomQueue {
   readonly serviceId = 'room'
   readonly #components: WaitingPutsComponents
   readonly #worker: PacedWorker
-  /** In the order in which they came. */
+  /** The waiting puts, in arrival order. */
   readonly #waiters = new Set<Waiter>()
   #isRunning = false
   #collections = 0
   #isCollecting = false
-  /** The last collection that has ended. */
+  /** Result of the most recently finished collection. */
   #last = { number: 0, changes: 0, endedMs: 0, gainedBytes: 0, hasFailed: false }
-  /** Since when the disk refuses puts and no room was gained, and when it last refused one. */
+  /**
+   * The current stall: when the disk started rejecting puts with no space being freed, and when it
+   * last rejected one.
+   */
   #stall: { sinceMs: number; lastMs: number; immovableSinceMs?: number | undefined } | undefined
-  /** The last stall that has ended. */
+  /** Start and end time of the previous stall. */
   #stalled = { sinceMs: 0, untilMs: 0 }
   #pace = { forMs: 0, untilMs: 0, msPerByte: 0, nextMs: 0 }
 
@@ -82,11 +117,13 @@ export class WaitingPuts implements Part, RoomQueue {
     })
   }
 
+  /** Starts the worker that retries waiting puts. */
   async start(): Promise<void> {
     this.#isRunning = true
     this.#worker.start()
   }
 
+  /** Stops the worker and fails all waiting puts with UNAVAILABLE. */
   async stop(): Promise<void> {
     this.#isRunning = false
     await this.#worker.stop()
@@ -94,13 +131,19 @@ export class WaitingPuts implements Part, RoomQueue {
     for (const waiter of this.#waiters) waiter.fail(error)
   }
 
+  /** Whether any put is waiting for free space. */
   get isWaiting(): boolean {
     return this.#waiters.size > 0
   }
 
   /**
-   * @throws the `DiskFullError` of `put` if no room will come; UNAVAILABLE with the reason OVERFLOW_AWAY if none comes
-   * now; RESOURCE_EXHAUSTED with the reason MAKING_ROOM after `options.waitMs`
+   * Runs `put`, and queues it for retry if the disk is full. A large put also queues behind those
+   * that are already waiting.
+   *
+   * @throws the `DiskFullError` from `put` if no space will become available
+   * @throws UNAVAILABLE with the reason OVERFLOW_AWAY if the overflow vault is not freeing any
+   *   space at the moment
+   * @throws RESOURCE_EXHAUSTED with the reason MAKING_ROOM after `options.waitMs`
    */
   admit<T>(
     put: () => Promise<T>,
@@ -136,7 +179,10 @@ export class WaitingPuts implements Part, RoomQueue {
     const promise = new Promise<T>((...both) => {
       ;[resolve, reject] = both
     })
-    /** The caller may reuse its bytes once the put has failed, so an attempt must end before that. */
+    /**
+     * The attempt in flight. It must finish before the put is rejected, because the caller may then
+     * reuse its buffers.
+     */
     let attempting: Promise<unknown> = Promise.resolve()
     const waiter: Waiter = {
       bytes: bytesOf(chunks),
@@ -202,7 +248,10 @@ export class WaitingPuts implements Part, RoomQueue {
     if (this.isWaiting && (isUnserved || isDue)) void this.#collect()
   }
 
-  /** Call it after a collection that has gained next to nothing. */
+  /**
+   * Fails the waiting puts for which no space can be expected. Call it after a collection that
+   * freed almost nothing.
+   */
   async #failHopeless(): Promise<void> {
     const { number, hasFailed } = this.#last
     const served = [...this.#waiters].filter(({ collections }) => collections < number)
@@ -211,20 +260,20 @@ export class WaitingPuts implements Part, RoomQueue {
     const vault = await this.#components.overflow().catch(() => undefined)
     const nowMs = this.#now
     stall.immovableSinceMs = vault?.canMove ? undefined : (stall.immovableSinceMs ?? nowMs)
-    // What has moved may still be here, because it can't be collected now.
+    // If the collection failed, files that have already moved may still be taking up space here.
     const isImmovable = !hasFailed && nowMs - (stall.immovableSinceMs ?? nowMs) >= IMMOVABLE_MS
     const stalledMs = nowMs - stall.sinceMs
     const patienceMs = vault?.failure || hasFailed ? FAILING_PATIENCE_MS : PATIENCE_MS
     for (const waiter of served) {
       const isFinal = vault === undefined || isImmovable || waiter.isBackground
       if (!this.#waiters.has(waiter) || (!isFinal && stalledMs < patienceMs)) continue
-      // It may be smaller than the first one.
+      // This put may be smaller than the one at the head of the queue, so it gets a last attempt.
       const refusal = await waiter.attempt()
       if (refusal !== undefined) waiter.fail(isFinal ? refusal : overflowAway(vault, refusal))
     }
   }
 
-  /** Never rejects. */
+  /** Runs one garbage collection, records its result and wakes the worker. Never rejects. */
   async #collect(): Promise<void> {
     const { collect, changes, log } = this.#components
     this.#isCollecting = true
@@ -247,7 +296,12 @@ export class WaitingPuts implements Part, RoomQueue {
     this.#stall = undefined
   }
 
-  /** @param begunMs when the collection began. Puts may have got some of the room since */
+  /**
+   * Ends the current stall after a collection has freed space, and sets the pace at which that
+   * space is handed out.
+   * @param begunMs when the collection started. Puts may have used some of the freed space since
+   *   then.
+   */
   #onGain(bytes: number, begunMs: number): void {
     const nowMs = this.#now
     this.#endStall()

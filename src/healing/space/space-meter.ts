@@ -1,4 +1,7 @@
-/** Explains every byte that this node has on its disks, from counters. It reads only what has changed. */
+/**
+ * Breaks down this node's disk usage by purpose, accounting for every byte. It works from counters
+ * and reads only what has changed.
+ */
 import type { CID } from 'multiformats/cid'
 import {
   type AbortOptions,
@@ -19,14 +22,14 @@ import type { Collector } from './collector.js'
 import { type GarbageComponents, GarbageSearch } from './garbage.js'
 import { PastMeter, type PastMeterComponents } from './past-meter.js'
 
-/** The sizes of the node's files, in bytes. */
+/** On-disk sizes of the node's own files, in bytes. */
 export interface FolderBytes {
-  /** The chunk databases of all disks. */
+  /** Size of the chunk databases on all disks. */
   chunks: number
-  /** The sealed states of the history. */
+  /** Size of the sealed states in the history. */
   history: number
   ballast: number
-  /** Everything else. */
+  /** Size of all remaining files. */
   other: number
 }
 
@@ -37,29 +40,39 @@ export interface SpaceMeterComponents extends GarbageComponents, PastMeterCompon
     Pick<References, 'settle' | 'settleSome' | 'uncounted' | 'simulateUnplace'>
   cache: NonNullable<GarbageComponents['cache']> & Pick<CachedContents, 'chunksOf'>
   collector: Pick<Collector, 'exclusive' | 'isNearlyFull'>
-  /** Whether a lease belongs to a peer's upload that has ended. It is released by the next collection. */
+  /**
+   * Checks whether a lease belongs to a peer's upload that has finished. The next collection
+   * releases such a lease.
+   */
   hasEnded(view: View, lease: Lease): boolean
   folders(): Promise<FolderBytes>
-  /** Returns another number whenever the result may have changed. */
+  /** Returns a counter that changes whenever the measurement may have changed. */
   changes(): number
-  /** `now` is the cluster's time. */
+  /** Clock whose `now` returns the cluster time. */
   clock: Clock
 }
 
-/** A measurement after large changes is slow. Those for dashboards take at most this share of the time. */
+/**
+ * Maximum fraction of time spent on measurements for dashboards. Measuring is slow after large
+ * changes.
+ */
 const SHARE = 0.01
-/** The same for slow measurements that callers ask for. */
+/** Maximum fraction of time spent on slow measurements that callers explicitly request. */
 const SHARE_ON_DEMAND = 0.2
-/** The share for counting the references of many new files before such a measurement, and the longest time for that. */
+/**
+ * Maximum fraction of time spent on counting the references of new files before a measurement.
+ * `COUNTING_MS_MAX` limits the total duration.
+ */
 const SHARE_OF_COUNTING = 0.05
 const COUNTING_MS_MAX = 120_000
-/** Time between two measurements for dashboards, while something changes. */
+/** Minimum interval between measurements for dashboards while data is changing. */
 const CHANGED_MS = 15_000
-/** A caller waits this long for a new measurement. */
+/** Maximum time that a caller waits for a fresh measurement. */
 const WAIT_MS = 2_000
-/** The key and the framing of one chunk in its database, about. */
+/** Approximate database overhead per chunk, in bytes, for its key and framing. */
 const RECORD_BYTES = 100
 
+/** Service that measures what this node's disk space is used for, and caches the result. */
 export class SpaceMeter implements Part {
   readonly serviceId = 'space-meter'
   readonly #components: SpaceMeterComponents
@@ -76,17 +89,21 @@ export class SpaceMeter implements Part {
     this.#last = { endedMs: components.clock.monotonicMs(), tookMs: 0, changes: undefined }
   }
 
+  /** Cancels any measurement in progress and waits for it to stop. */
   async stop(): Promise<void> {
     this.#stopping.abort(new DpsError('CANCELLED', 'the node is stopping'))
     await this.#counting
     await this.#running
   }
 
-  /** Returns the last result at once, and starts a new measurement if one is due. Undefined before the first. */
+  /**
+   * Returns the cached result immediately, and starts a new measurement if one is due. Returns
+   * undefined until the first measurement has finished.
+   */
   latest(): SpaceUse | undefined {
     const isDue = this.ageMs >= Math.max(CHANGED_MS, restAfter(this.#last.tookMs, SHARE))
     if (isDue && this.#mayDiffer() && this.#running === undefined) {
-      // After a failure, the measurement finds out what can be known.
+      // If counting fails, the measurement still runs and reports what it can.
       this.#counting ??= this.#countSlowly()
         .catch(() => {})
         .then(() => {
@@ -97,7 +114,11 @@ export class SpaceMeter implements Part {
     return this.#use
   }
 
-  /** Counting many files at once would slow down the requests that store them. The rests hold no lock, so they delay nobody else. */
+  /**
+   * Counts the references of new files in small steps, because counting many at once would slow
+   * down the requests that store them. No lock is held during the pauses, so they delay nothing
+   * else.
+   */
   async #countSlowly(): Promise<void> {
     const { references, collector, clock } = this.#components
     const endMs = clock.monotonicMs() + COUNTING_MS_MAX
@@ -120,19 +141,23 @@ export class SpaceMeter implements Part {
     return last.changes !== changes() || hasPassedMultipleOf(DISK_REST_MS, clock, last.endedMs)
   }
 
-  /** Lets the next measurement read all past versions, instead of estimating their size. For scrubbing. */
+  /**
+   * Makes the next measurement read all earlier versions instead of estimating their size. Used by
+   * the scrubber.
+   */
   forgetPast(): Promise<void> {
     return this.#past.forget()
   }
 
-  /** The time since the last result, in milliseconds. */
+  /** Age of the cached result, in milliseconds. */
   get ageMs(): number {
     return this.#components.clock.monotonicMs() - this.#last.endedMs
   }
 
   /**
-   * Measures now, and returns the last result if that takes long. After a slow measurement, it returns the last result at
-   * once. The next one then runs in the background, if something has changed.
+   * Measures now, but falls back to the cached result if that takes too long. If the previous
+   * measurement was slow, it returns the cached result immediately, and measures in the background
+   * if something has changed.
    */
   async current(): Promise<SpaceUse | undefined> {
     const { tookMs } = this.#last
@@ -143,12 +168,15 @@ export class SpaceMeter implements Part {
     return this.#use
   }
 
-  /** Never rejects: after a failure, for example of a disk, the result is not known. */
+  /**
+   * Takes a new measurement and caches it. Never rejects: after an error, such as a disk failure,
+   * the result is undefined.
+   */
   #refresh(): Promise<void> {
     const { collector, clock } = this.#components
     const { signal } = this.#stopping
     const refresh = async () => {
-      // The time in which a collection runs doesn't count.
+      // Time spent waiting for a running collection does not count as measuring time.
       const startedMs = await collector.exclusive(async () => clock.monotonicMs())
       const changes = this.#components.changes()
       this.#use = await this.measure({ signal }).catch(() => undefined)
@@ -163,7 +191,10 @@ export class SpaceMeter implements Part {
     return this.#running
   }
 
-  /** The parts add up to the size of the node's files. */
+  /**
+   * Measures the disk usage by category. The categories add up to the total size of the node's
+   * files.
+   */
   async measure(options: AbortOptions = {}): Promise<SpaceUse> {
     const { metadata, collector, cache, folders, hasEnded } = this.#components
     options.signal?.throwIfAborted()
@@ -174,7 +205,8 @@ export class SpaceMeter implements Part {
     const loose = { uploads: 0, cache: space.cache.bytes, garbage: space.garbage.bytes }
     for (const [lease, { bytes }] of space.leased)
       loose[hasEnded(view, lease) ? 'garbage' : 'uploads'] += bytes
-    // The counters may include chunks of a disk that is away. No part takes more than the others have left.
+    // The counters may include chunks on a disk that is not mounted, so each category is capped at
+    // the bytes that are not yet accounted for.
     let leftBytes = stored.bytes
     const take = (bytes: number) => {
       const taken = Math.min(bytes, leftBytes)
@@ -215,7 +247,8 @@ export class SpaceMeter implements Part {
       ...options,
       isFull: collector.isNearlyFull,
     })
-    // On a full disk, the counts and the groups can't be brought up to date. The newest contents are then missing in them.
+    // On a full disk, the reference counts and groups cannot be updated, so they do not include the
+    // newest files.
     const cids = await references.settle(options).then(
       (): CID[] => [],
       () => {

@@ -1,23 +1,26 @@
 /**
- * After an unclean stop, this node frees nothing until every other member has reported that it has all its
- * files. A power cut may have hit the other members too. Then this node may have the last copy of a file,
- * even if the file is not placed here any more.
+ * Blocks garbage collection after an unclean shutdown until every other member has reported that it
+ * has all its files. A power cut may have hit the other members too, in which case this node may
+ * have the last copy of a file that is no longer placed on it.
  */
 import { type AbortOptions, DpsError, delay, type Part, type Table } from '../../base/index.js'
 
 export interface UncleanStartComponents {
-  /** The peer ids of the other members. */
+  /** Returns the peer ids of the other members. */
   others(): readonly string[]
-  /** Whether a member has reported, since this node started, that it has all its files. */
+  /** Returns whether a member has reported having all its files since this node started. */
   wasComplete(peerId: string): boolean
-  /** Stores that the stop was unclean, also over further restarts. */
+  /** Persists the fact that the shutdown was unclean, so that it survives additional restarts. */
   table: Pick<Table, 'get' | 'put'>
 }
 
 export interface UncleanStartInit {
-  /** True if the last process was killed, or lost its power. */
+  /** True if the previous process was killed or the machine lost power. */
   wasUnclean: boolean
-  /** Milliseconds that `check` waits for the others. They report every few seconds. @default 15_000 */
+  /**
+   * Milliseconds that `check` waits for the other members, which report every few seconds.
+   * @default 15_000
+   */
   waitMs?: number
 }
 
@@ -26,11 +29,15 @@ const KEY = 'unclean'
 const YES = Uint8Array.of(1)
 const NO = Uint8Array.of(0)
 
+/**
+ * Guard that prevents this node from freeing data after an unclean shutdown until the other members
+ * have confirmed their files.
+ */
 export class UncleanStart implements Part {
   readonly serviceId = 'unclean-start'
   readonly #components: UncleanStartComponents
   readonly #init: UncleanStartInit
-  /** True until all other members have reported. */
+  /** True until all other members have reported that they have their files. */
   #isWaiting = true
 
   constructor(components: UncleanStartComponents, init: UncleanStartInit) {
@@ -38,15 +45,21 @@ export class UncleanStart implements Part {
     this.#init = init
   }
 
+  /** Records an unclean shutdown, or loads the flag left by an earlier one. */
   async start(): Promise<void> {
     const { table } = this.#components
     if (this.#init.wasUnclean) await table.put(KEY, YES)
     else this.#isWaiting = (await table.get(KEY))?.[0] === YES[0]
   }
 
+  /** Does nothing, because this service has no background work. */
   async stop(): Promise<void> {}
 
-  /** @throws UNAVAILABLE if nothing may be freed yet */
+  /**
+   * Checks that it is safe to free data, waiting briefly for the other members' reports if
+   * necessary.
+   * @throws UNAVAILABLE if some members have not confirmed their files yet
+   */
   async check(options: AbortOptions = {}): Promise<void> {
     if (!this.#isWaiting) return
     const { others, wasComplete, table } = this.#components

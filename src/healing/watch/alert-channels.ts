@@ -1,6 +1,7 @@
 /**
- * Where alerts go: to one mail address and one webhook. The replicated state has them, encrypted, so that every member
- * can report the loss of another one. If it has none of a kind, the settings of this node apply.
+ * Manages where alerts are sent: at most one email address and one webhook. The channels are stored
+ * encrypted in the replicated state, so that any member can report the loss of another. If the
+ * state has no channel of a given kind, this node's own settings apply.
  */
 
 import {
@@ -30,7 +31,10 @@ import {
 const KINDS = ['mail', 'webhook'] as const
 type ChannelKind = (typeof KINDS)[number]
 
-/** Like the settings `alerts.*`. Empty: none. `webhook` and `mailServer` may contain secrets. */
+/**
+ * Alert destinations, in the same form as the `alerts.*` settings. An empty string means not set.
+ * `webhook` and `mailServer` may contain secrets.
+ */
 export interface AlertAddresses {
   webhook: string
   mail: string
@@ -38,7 +42,7 @@ export interface AlertAddresses {
   mailSender: string
 }
 
-/** The fields are described in `protos/dps/api/v1/monitor.proto`. */
+/** Status of an alert channel. The fields are described in `protos/dps/api/v1/monitor.proto`. */
 export interface AlertChannel {
   kind: ChannelKind
   target: string
@@ -48,10 +52,13 @@ export interface AlertChannel {
 
 export interface AlertChannelsComponents extends Omit<AlertSenderComponents, 'receiver'> {
   metadata: Pick<Metadata, 'execute' | 'read' | 'onApplied'>
-  /** This node's replica, if it is open. It needs no quorum. */
+  /** Returns the state of this node's replica if it is open. Does not require a quorum. */
   state(): Getter | undefined
   memberKeys: Pick<MemberKeys, 'find' | 'createSecret'>
-  /** @throws INVALID_ARGUMENT if an address is malformed */
+  /**
+   * Validates the addresses.
+   * @throws INVALID_ARGUMENT if an address is malformed
+   */
   check(addresses: AlertAddresses): void
   receiverOf(
     kind: ChannelKind,
@@ -61,19 +68,26 @@ export interface AlertChannelsComponents extends Omit<AlertSenderComponents, 're
 
 interface OpenChannel extends Omit<AlertChannel, 'problem'> {
   sender: AlertSender
-  /** Changes with the addresses. */
+  /** Identifies the channel's configuration. It changes whenever the addresses change. */
   version: string
 }
 
 const NOTHING = new Uint8Array(0)
 
+/**
+ * Service that manages the cluster's alert channels and runs an {@link AlertSender} for each of
+ * them.
+ */
 export class AlertChannels implements Part {
   readonly serviceId = 'alert-channels'
   readonly #components: AlertChannelsComponents
   readonly #ofSettings: AlertAddresses
   readonly #worker: PacedWorker
   readonly #open = new Map<ChannelKind, OpenChannel>()
-  /** Why the cluster's channel of a kind can't be decrypted here. */
+  /**
+   * For each kind of channel, the error that prevents this node from decrypting the cluster's
+   * configuration.
+   */
   readonly #unreadable = new Map<ChannelKind, DpsError>()
   readonly #changes = new SerialQueue()
   #isRunning = false
@@ -81,7 +95,8 @@ export class AlertChannels implements Part {
   constructor(components: AlertChannelsComponents, ofSettings: AlertAddresses) {
     this.#components = components
     this.#ofSettings = { ...ofSettings }
-    // Keys are fetched at once, because the member that has made one may be the next to fail.
+    // Keys are fetched immediately, because the member that created a key may be the next one to
+    // fail.
     const step = async (signal: AbortSignal) => {
       await this.#follow({ signal })
       const [error] = this.#unreadable.values()
@@ -97,11 +112,13 @@ export class AlertChannels implements Part {
     })
   }
 
+  /** Starts watching the replicated state and opens the configured channels. */
   async start(): Promise<void> {
     this.#isRunning = true
     this.#worker.start()
   }
 
+  /** Stops watching the replicated state and stops all senders. */
   async stop(): Promise<void> {
     this.#isRunning = false
     await this.#worker.stop()
@@ -109,12 +126,14 @@ export class AlertChannels implements Part {
     await Promise.all([...this.#open.values()].map(({ sender }) => sender.stop()))
   }
 
-  /** The reasons why this node can't send alerts. */
+  /** Returns the problems that currently prevent this node from sending alerts. */
   problems(): SendProblem[] {
     return KINDS.flatMap((kind) => this.#problemsOf(kind))
   }
 
-  /** As this node's replica has them. Contains no secrets. */
+  /**
+   * Lists the configured channels according to this node's replica. The result contains no secrets.
+   */
   async list(options: AbortOptions = {}): Promise<AlertChannel[]> {
     await this.#follow(options)
     return KINDS.filter((kind) => this.#open.has(kind) || this.#unreadable.has(kind)).map(
@@ -126,10 +145,12 @@ export class AlertChannels implements Part {
   }
 
   /**
-   * Sends a test message, and stores the channel only if that is accepted. It replaces the one of its kind.
+   * Sends a test message, and saves the channel only if the message is accepted. Replaces any
+   * existing channel of the same kind.
    *
-   * @param addresses either those for mail, or the webhook
-   * @throws INVALID_ARGUMENT, and UNAVAILABLE if the message is not accepted
+   * @param addresses either the mail settings or the webhook
+   * @throws INVALID_ARGUMENT if an address is malformed, UNAVAILABLE if the test message is not
+   *   accepted
    */
   async set(
     { webhook, mail, mailServer, mailSender }: AlertAddresses,
@@ -139,16 +160,20 @@ export class AlertChannels implements Part {
     const addresses = { webhook, mail, mailServer, mailSender }
     check(addresses)
     const kind = webhook === '' ? 'mail' : 'webhook'
-    // Nobody should get a test message of a channel that can't be stored.
+    // Checks for a quorum first, so that nobody gets a test message for a channel that cannot be
+    // saved.
     await metadata.read(options)
     const receiver = receiverOf(kind, addresses)
     await new AlertSender({ ...this.#components, receiver }).test(signalOf(options))
-    // Always a new key: a lost machine has the earlier ones.
+    // A new key is always used, because a lost or stolen machine has the earlier ones.
     const sealed = (await memberKeys.createSecret()).encrypt(Buffer.from(JSON.stringify(addresses)))
     await metadata.execute({ type: 'setAlertChannels', [kind]: sealed }, options)
   }
 
-  /** Sends a test message from this node. @throws NOT_FOUND without such a channel, UNAVAILABLE if it is not accepted */
+  /**
+   * Sends a test message from this node.
+   * @throws NOT_FOUND if there is no such channel, UNAVAILABLE if the message is not accepted
+   */
   async test(kind: ChannelKind, options: AbortOptions = {}): Promise<void> {
     await this.#follow(options)
     const open = this.#open.get(kind)
@@ -157,7 +182,11 @@ export class AlertChannels implements Part {
     await open.sender.test(signalOf(options))
   }
 
-  /** @throws NOT_FOUND without such a channel, FAILED_PRECONDITION if it is a setting of this node */
+  /**
+   * Removes the cluster's alert channel of the given kind.
+   * @throws NOT_FOUND if there is no such channel, FAILED_PRECONDITION if it comes from this node's
+   *   settings
+   */
   async remove(kind: ChannelKind, options: AbortOptions = {}): Promise<void> {
     const { metadata } = this.#components
     if (readAlertChannels(await metadata.read(options))[kind].length > 0) {
@@ -177,12 +206,15 @@ export class AlertChannels implements Part {
     return [{ message, hint: 'start the other nodes, or set it again: dps-node alerts --help' }]
   }
 
-  /** Lets one sender run for each channel. A new one also reports the alerts that have begun earlier. */
+  /**
+   * Ensures that exactly one sender runs for each configured channel. A new sender also reports
+   * alerts that were raised before it started.
+   */
   #follow(options: AbortOptions): Promise<void> {
     return this.#changes.run(async () => {
       const state = this.#components.state()
       for (const kind of KINDS) {
-        // A replica that has stopped is worth an alert, so the channel stays.
+        // The channel stays open if the replica has stopped, because that is itself worth an alert.
         if (state === undefined && this.#open.has(kind)) continue
         try {
           await this.#use(kind, state ? readAlertChannels(state)[kind] : NOTHING, options)

@@ -1,6 +1,7 @@
 /**
- * Sends alerts to a receiver that the user has chosen, when they begin and when they end. The leader does this. While
- * there is none, every node does, because nobody else could tell about it.
+ * Notifies a user-configured receiver when alerts are raised and cleared. Normally only the leader
+ * sends notifications. While there is no leader, every node sends them, because otherwise nobody
+ * would report the outage.
  */
 
 import {
@@ -17,21 +18,29 @@ import type { Alert, WatchedCluster } from './watched-cluster.js'
 
 export interface AlertMessage extends Alert {
   event: 'raised' | 'cleared' | 'test'
-  /** ISO 8601 */
+  /** Time at which the message was sent, in ISO 8601 format. */
   time: string
-  /** The id of the cluster. */
+  /** Id of the cluster that the alert is about. */
   cluster: string
 }
 
-/** An address for alerts, for example a webhook. */
+/** A destination for alerts, such as a webhook. */
 export interface AlertReceiver {
-  /** The setting of this kind of receiver. It names the worker. */
+  /**
+   * Key of the setting that configures this kind of receiver. It is also used as the worker's name.
+   */
   setting: string
-  /** How messages name the receiver. It contains no secret. @default `setting` */
+  /**
+   * Name of the receiver in messages. It must not contain secrets.
+   * @default `setting`
+   */
   title?: string
-  /** Rejects if messages can't be sent with these settings. Called once, before the first alert. */
+  /**
+   * Verifies the settings, and rejects if messages cannot be sent with them. Called once, before
+   * the first alert.
+   */
   check?(signal: AbortSignal): Promise<void>
-  /** Rejects if the receiver doesn't accept the message. */
+  /** Delivers a message, and rejects if the receiver does not accept it. */
   send(message: AlertMessage, signal: AbortSignal): Promise<void>
 }
 
@@ -42,9 +51,15 @@ export interface AlertSenderComponents extends WorkerComponents {
 }
 
 const LOOK_EVERY_MS = 10_000
-/** Shorter troubles, such as an election or a restart, are not worth a message. */
+/**
+ * Minimum duration of an alert before it is sent. Shorter problems, such as an election or a
+ * restart, are not worth a notification.
+ */
 const LASTS_MS = 30_000
-/** A device decides itself when its alerts begin and end. If one begins more often, its message waits. */
+/**
+ * Maximum number of times per day that the same device alert is sent; later ones are delayed. The
+ * limit is needed because a device itself controls when its alerts are raised and cleared.
+ */
 const DEVICE_ALERTS_A_DAY = 3
 const RETRY_MS_MAX = 10 * 60_000
 
@@ -67,16 +82,23 @@ interface Known {
   isSent: boolean
 }
 
+/**
+ * Service that polls the cluster's alerts and notifies one receiver when an alert is raised or
+ * cleared.
+ */
 export class AlertSender extends WorkerPart implements Part {
   readonly serviceId = 'alert-sender'
   readonly #components: AlertSenderComponents
   protected readonly worker: PacedWorker
   readonly #known = new Map<string, Known>()
-  /** The alerts about devices of the last day. */
+  /** Device alerts raised in the last 24 hours, for rate limiting. */
   #raised: { id: string; atMs: number }[] = []
   #isChecked = false
   #problem: SendProblem | undefined
-  /** Unlike an alert, a test is not repeated. So this stays until a message is accepted. */
+  /**
+   * Failure of the last test message. A test is not retried the way an alert is, so this stays set
+   * until a message is accepted.
+   */
   #testProblem: SendProblem | undefined
 
   constructor(components: AlertSenderComponents) {
@@ -95,13 +117,16 @@ export class AlertSender extends WorkerPart implements Part {
     })
   }
 
-  /** The reason why the last message could not be sent. */
+  /** Returns the reason why the last message could not be sent, or an empty list. */
   problems(): SendProblem[] {
     const problem = this.#problem ?? this.#testProblem
     return problem === undefined ? [] : [problem]
   }
 
-  /** Sends a test message. Until the next message, {@link problems} has the outcome. @throws the error of the receiver */
+  /**
+   * Sends a test message. {@link problems} reports a failure until the next message is sent.
+   * @throws the receiver's error if the message is not accepted
+   */
   async test(signal: AbortSignal): Promise<void> {
     try {
       await this.#send('test', this.#components.cluster().clusterId, TEST, signal)
@@ -118,7 +143,10 @@ export class AlertSender extends WorkerPart implements Part {
     return { message: `alerts don't reach ${title}: ${message}`, hint }
   }
 
-  /** If sending fails, the same message is sent again later. So a receiver may get it twice. */
+  /**
+   * Sends notifications for the alerts that were raised or cleared since the last poll. A failed
+   * send is retried later, so a receiver may get a message twice.
+   */
   async #look(signal: AbortSignal): Promise<number> {
     const { clock, cluster, receiver } = this.#components
     if (!this.#isChecked) await receiver.check?.(signal)
@@ -135,7 +163,8 @@ export class AlertSender extends WorkerPart implements Part {
       if (this.#raised.filter((one) => one.id === id).length >= DEVICE_ALERTS_A_DAY) continue
       if (isResponsible) await this.#send('raised', clusterId, alert, signal)
       if (isDeviceAlert(alert)) this.#raised.push({ id, atMs: nowMs })
-      // Other nodes remember it, so that they can tell the end if they lead by then.
+      // Followers mark the alert as sent too, so that they can report it as cleared if they have
+      // become leader by then.
       known.isSent = true
     }
     for (const [id, { alert, isSent }] of this.#known) {

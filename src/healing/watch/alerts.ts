@@ -1,4 +1,7 @@
-/** Finds what needs the attention of a person. Pure. */
+/**
+ * Pure function that derives alerts, the problems that need a user's attention, from the state of
+ * the cluster.
+ */
 
 import { DAY_MS, isOlderVersion, newestVersion } from '../../base/index.js'
 import { explainNoQuorum, type QuorumLoss } from '../../metadata/index.js'
@@ -8,36 +11,48 @@ import { explainSpace } from '../space/explain.js'
 import type { Alert, WatchedNode } from './watched-cluster.js'
 
 export interface AlertsInput {
-  /** Undefined until this node has read the state of the cluster. */
+  /** Health of the files. Undefined until this node has loaded the cluster state. */
   files: FilesHealth | undefined
-  /** The machines. */
+  /** The machines in the cluster, with disk members merged into their hosts. */
   nodes: readonly Omit<WatchedNode, 'links'>[]
-  /** The number of members, including disk members. @default the number of machines */
+  /**
+   * Number of members, including disk members.
+   * @default the number of machines
+   */
   members?: number
-  /** The cluster's time. Without it, spares are never overdue. */
+  /**
+   * Current cluster time. If it is omitted, no alerts are raised about spares that have been
+   * offline for too long.
+   */
   nowMs?: number
   /** Whether there has been no leader for longer than an election takes. */
   isLeaderless: boolean
   quorumLoss?: QuorumLoss | undefined
-  /** The number of blocks of the history that were damaged at the last check. */
+  /** Number of history blocks that were found to be corrupt in the last check. */
   damagedBlocks: number
-  /** Why the replica of this node takes no part in the cluster. What it knows of the others may then be old. */
+  /**
+   * Reason why this node's replica has stopped participating in the cluster. Its view of the other
+   * nodes may then be stale.
+   */
   failure?: { peerId: string; message: string; hint: string } | undefined
-  /** Why this node doubts the time on which the voters agree. */
+  /** Reason why this node distrusts the time that the voters have agreed on. */
   timeDoubt?: { peerId: string; message: string; hint: string } | undefined
   ofVaults?: readonly Alert[] | undefined
   ofDevices?: readonly Alert[] | undefined
-  /** Set if a vault is the overflow. `relieved` has the nodes for which it makes room, so that their disks may be full. */
+  /**
+   * Set if there is an overflow vault. `relieved` lists the nodes on which it is freeing space,
+   * whose disks may therefore be nearly full without raising an alert.
+   */
   overflow?: { name: string; relieved: ReadonlySet<string> } | undefined
 }
 
-/** Share of a disk from which it counts as nearly full. */
+/** Fraction of a disk's capacity above which it counts as nearly full. */
 const NEARLY_FULL = 0.9
 
-/** A spare that is off for longer raises an alert. */
+/** How long a spare may be offline before an alert is raised. */
 export const SPARE_OFF_MS = 7 * DAY_MS
 
-/** The most urgent first. */
+/** Returns all current alerts, with the critical ones first. */
 export function alertsOf(input: AlertsInput): Alert[] {
   const { files, nodes, isLeaderless, damagedBlocks, failure, timeDoubt, overflow } = input
   const alerts: Alert[] = []
@@ -90,19 +105,20 @@ export function alertsOf(input: AlertsInput): Alert[] {
     )
   }
   for (const node of nodes) {
-    // Two machines may have the same host name. Commands then need the peer id.
+    // Two machines may have the same host name, in which case commands need the peer id.
     const isShared = nodes.some((other) => other !== node && other.name === node.name)
     const operand = isShared || node.name === '' ? node.peerId : node.name
     const name = isShared && node.name !== '' ? `${node.name} (${node.peerId})` : operand
     const id = (what: string) => `${what}/${node.peerId}`
     const warn = (what: string, message: string, hint: string) =>
       add('warning', id(what), message, hint, node.peerId)
-    // Part-time nodes are away often, and nothing depends on them.
+    // Part-time nodes are often offline, and nothing depends on them.
     if (node.isSilent && node.kind !== 'part-time')
       warn(
         'away',
         `${name} does not answer`,
-        // Without a leader, nothing can be removed. With unreadable files, it may have their last copies.
+        // Removal is not suggested without a leader, because it would fail, or while files are
+        // unreadable, because this node may have their last copies.
         isLeaderless || files?.unreadable !== undefined || node.state === 'suspect'
           ? 'start it'
           : `start it, or remove it: dps-node node remove ${operand}`,
@@ -121,7 +137,8 @@ export function alertsOf(input: AlertsInput): Alert[] {
       const where = node.clockAheadMs > 0 ? 'fast' : 'slow'
       warn('clock', `The clock of ${name} is ${minutes} min ${where}`, 'timedatectl set-ntp true')
     }
-    // The node frees its cache when it needs the space. All disks have about the same share of it.
+    // Cache counts as free space, because the node evicts it on demand. It makes up about the same
+    // fraction of every disk.
     const usedBytes = node.disks.reduce((sum, disk) => sum + disk.usedBytes, 0)
     const cacheShare = Math.min(1, (node.space?.cacheBytes ?? 0) / Math.max(1, usedBytes))
     node.disks.forEach((disk, at) => {
@@ -133,7 +150,7 @@ export function alertsOf(input: AlertsInput): Alert[] {
         const hint = `it is ${disk.path}; run on ${name}: dps-node status`
         add('critical', id(`disk/${disk.id}`), `${title} ${problem}`, hint, node.peerId)
       }
-      // A disk with a damaged volume still takes new chunks.
+      // A disk with a corrupt volume still accepts new chunks, so it can also be nearly full.
       const isFull = capacityBytes > 0 && leftBytes < (1 - NEARLY_FULL) * capacityBytes
       if (isFull && !overflow?.relieved.has(node.peerId)) {
         const why = overflow ? `, and no files move to the vault ${overflow.name}` : ''

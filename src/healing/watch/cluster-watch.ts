@@ -1,4 +1,4 @@
-/** Sends the state of the cluster to dashboards, and then whatever changes. */
+/** Streams the state of the cluster to dashboards: first in full, then as incremental changes. */
 
 import { isDeepStrictEqual } from 'node:util'
 import { type AbortOptions, newestVersion, type Timers, type WallClock } from '../../base/index.js'
@@ -35,26 +35,38 @@ export interface ClusterWatchComponents {
     Partial<Pick<Cluster, 'failure' | 'timeWarnings' | 'quorumLoss' | 'isSuperseded'>>
   records(): readonly NodeRecord[]
   copies: Pick<CopiesService, 'health' | 'members'>
-  /** @default none */
+  /**
+   * Provides the status of the spares.
+   * @default none
+   */
   spares?: Pick<Spares, 'list' | 'count'>
   overview: Pick<ExtentOverview, 'index'>
   members(): ReadonlyMap<string, CopyMember>
   reportOf(peerId: string): NodeReport | undefined
-  /** Clocks that are wrong, by peer id. */
+  /**
+   * Returns the clock offset, in milliseconds, of each member whose clock is wrong, keyed by peer
+   * id.
+   */
   clocks(): ReadonlyMap<string, number>
-  /** The number of damaged blocks that the last check of the history has found. */
+  /** Returns the number of corrupt blocks found by the last check of the history. */
   damagedBlocks(): number
-  /** @default none */
+  /**
+   * Returns the status of the vaults and the alerts about them.
+   * @default none
+   */
   vaults?(): { vaults: WatchedVault[]; alerts: Alert[] }
-  /** @default none */
+  /**
+   * Returns the devices that use the drive.
+   * @default none
+   */
   devices?(): readonly WatchedDevice[]
-  /** Time until the nodes are full, if it is known. */
+  /** Estimates the time until the nodes are full. Returns undefined if there is no estimate. */
   fullInMs(freeBytes: number): number | undefined
   clock: WallClock
   timers: Pick<Timers, 'after'>
 }
 
-/** Only what has changed. */
+/** An incremental update, which contains only the parts of the cluster state that have changed. */
 export interface ClusterChanges {
   cluster?: WatchedCluster
   nodes: WatchedNode[]
@@ -64,30 +76,45 @@ export interface ClusterChanges {
 
 export interface NodeContact {
   peerId: string
-  /** Multiaddrs without the peer id. */
+  /** The node's multiaddrs, without the peer id. */
   addrs: readonly string[]
-  /** The MAC addresses of its network cards. */
+  /** MAC addresses of the node's network interfaces. */
   macs: readonly string[]
   seenMs: number
-  /** Port of its API. 0 if it is not known. */
+  /** Port of the node's API, or 0 if it is unknown. */
   apiPort: number
 }
 
-/** Nobody reads faster. Looking costs well under a millisecond. */
+/**
+ * Interval at which the state is polled for changes. Nobody reads a dashboard faster, and a poll
+ * takes well under a millisecond.
+ */
 const LOOK_EVERY_MS = 1_000
 
-/** Elections take less. */
+/**
+ * Time without a leader after which the cluster counts as leaderless. A normal election takes less.
+ */
 const LEADERLESS_MS = 5_000
 
-/** At rest, an overflow keeps twice this share of a node's room free. */
+/**
+ * Fraction of free space below which a node counts as low on space. In steady state, an overflow
+ * vault keeps twice this fraction free.
+ */
 const TIGHT_SHARE = 0.05
-/** With less than that, some files must move in this time. Otherwise the rest is kept local, or something hangs. */
+/**
+ * Time within which files must move to the overflow vault while a node is low on space. If none do,
+ * the remaining files are kept local or offloading is stuck.
+ */
 const STUCK_MS = 10 * 60_000
 
+/** Assembles the state of the cluster and its nodes for dashboards, including the alerts. */
 export class ClusterWatch {
   readonly #components: ClusterWatchComponents
   readonly #peerId: string
-  /** For the nodes with little room: since when the overflow has had this size. */
+  /**
+   * For each node that is low on space, the size of the overflow vault and the time since which it
+   * has not changed.
+   */
   #tight = new Map<string, { coldBytes: number; sinceMs: number }>()
 
   constructor(components: ClusterWatchComponents, { peerId }: { peerId: string }) {
@@ -95,7 +122,10 @@ export class ClusterWatch {
     this.#peerId = peerId
   }
 
-  /** Yields the whole state first, then only what has changed. Throws the signal's reason when the signal aborts. */
+  /**
+   * Yields the full state first, and then only what has changed. Throws the signal's reason when
+   * the signal is aborted.
+   */
   async *watch({ signal }: AbortOptions = {}): AsyncGenerator<ClusterChanges> {
     let known: WatchedCluster | undefined
     let knownNodes = new Map<string, WatchedNode>()
@@ -118,6 +148,7 @@ export class ClusterWatch {
     }
   }
 
+  /** Returns the current cluster-wide state: the leader, file health, alerts, vaults and spares. */
   cluster(): WatchedCluster {
     const { cluster, copies, overview, members, damagedBlocks, fullInMs } = this.#components
     const { id: clusterId, leader: leading } = cluster.brief()
@@ -128,7 +159,8 @@ export class ClusterWatch {
     const files = health &&
       index && {
         ...health,
-        // Anybody may see the summary, so it has no names or numbers of vaults.
+        // The summary is visible to everyone, so it reveals neither the names nor the number of
+        // vaults.
         ...(!health.unreadable &&
           vaults.some(({ coldBytes }) => coldBytes > 0) && {
             summary: `${health.summary}. Cold files depend on their vault`,
@@ -172,7 +204,10 @@ export class ClusterWatch {
     return { clusterId, peerId: this.#peerId, leader, term: cluster.term, ...state }
   }
 
-  /** The peer ids of the nodes for which the overflow makes room. */
+  /**
+   * Returns the peer ids of the nodes on which the overflow vault is keeping enough space free or
+   * making progress.
+   */
   #relievedBy(
     { takesOverflow, coldBytes }: WatchedVault,
     nodes: readonly WatchedNode[],
@@ -191,12 +226,13 @@ export class ClusterWatch {
     return relieved
   }
 
-  /** All machines. */
+  /** Returns the state of every machine, with its disk members merged in as disks. */
   nodes(): WatchedNode[] {
     const members = this.members()
     const machines = new Map(members.map(({ peerId, machine = peerId }) => [peerId, machine]))
     return asMachines(members, (host, disks) => ({
-      // During a conversion, the host still uses the same folders.
+      // During a conversion, the host still uses the same folders as its disk members, so they are
+      // listed only once.
       disks: [
         ...host.disks.filter(({ path }) => disks.every(({ diskPath }) => diskPath !== path)),
         ...disks.map((member) => diskOf(member, host)),
@@ -211,7 +247,9 @@ export class ClusterWatch {
     }))
   }
 
-  /** Like {@link nodes}, but lists each disk member by itself. */
+  /**
+   * Returns the state of every member. Unlike {@link nodes}, it lists each disk member separately.
+   */
   members(): WatchedNode[] {
     const { copies, records, members, reportOf, clocks, clock } = this.#components
     const since = new Map(records().map((each) => [each.peerId, each.stateSinceMs]))
@@ -230,7 +268,7 @@ export class ClusterWatch {
     }))
   }
 
-  /** How each node can be reached, and when it was last heard of. */
+  /** Returns the addresses of each node and the time when it was last seen. */
   contacts(): NodeContact[] {
     const { records, reportOf, clock } = this.#components
     const nowMs = clock.now()
@@ -255,7 +293,10 @@ export class ClusterWatch {
   }
 }
 
-/** Describes a disk member as a disk of its machine. While the whole machine is off, nothing is known against the disk. */
+/**
+ * Describes a disk member as a disk of its machine. While the whole machine is offline, the disk is
+ * not reported as missing.
+ */
 function diskOf(member: WatchedNode, host: WatchedNode): WatchedDisk {
   const { peerId, diskPath = '', disks, isSilent, hasDiskTrouble, state } = member
   const unknown = { usedBytes: 0, freeBytes: 0, leftBytes: 0, capacityBytes: 0 }
@@ -278,7 +319,7 @@ function spaceOf(members: readonly WatchedNode[]): SpaceUse {
   return sum
 }
 
-/** Returns for each node how many bytes it must still fetch, and which nodes have them. */
+/** Returns, for each node, how many bytes it still has to fetch and which nodes can supply them. */
 function pendingOf(groups: readonly ExtentGroup[]) {
   const found = new Map<string, { bytes: number; sources: Set<string> }>()
   for (const { holders, needed, sizeBytes } of groups) {

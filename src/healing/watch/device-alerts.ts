@@ -1,6 +1,7 @@
 /**
- * Alerts about devices, and about the pairs that nodes sync themselves. A device may be stolen, so an alert contains none
- * of its text but its name, and it shares its alerts with the devices that it has added.
+ * Alerts about devices, and about the folders that nodes sync themselves. Because a device may be
+ * stolen, an alert includes no text supplied by the device other than its name, and a device is
+ * grouped into one alert with the devices that it has added.
  */
 import { DAY_MS, isOlderVersion, plural } from '../../base/index.js'
 import type { WatchedDevice } from '../../metadata/index.js'
@@ -47,9 +48,10 @@ const TROUBLES: Record<string, DeviceTrouble> = {
 }
 
 /**
- * All are warnings: the trouble of a laptop doesn't make a node unhealthy.
+ * Returns the alerts about devices. All of them are warnings, because a problem on a laptop does
+ * not make a node unhealthy.
  *
- * @param newestVersion of the members
+ * @param newestVersion the newest program version among the members
  */
 export function deviceAlerts(devices: readonly WatchedDevice[], newestVersion = ''): Alert[] {
   const outdated: DeviceTrouble = {
@@ -76,10 +78,12 @@ export function deviceAlerts(devices: readonly WatchedDevice[], newestVersion = 
   })
 }
 
+/** Checks whether an alert is about a device or a synced folder. */
 export function isDeviceAlert({ id }: Pick<Alert, 'id'>): boolean {
   return id.startsWith(ID_PREFIX)
 }
 
+/** Registers the gauge that counts the devices needing attention, labelled by reason. */
 export function measureDevices(
   metrics: Pick<Metrics, 'gauge'>,
   devices: () => readonly WatchedDevice[],

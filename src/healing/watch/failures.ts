@@ -1,4 +1,4 @@
-/** Answers the question what would happen if nodes, a zone or a disk failed. */
+/** Simulates the failure of nodes, zones or disks, and runs failure drills. */
 import { type AbortOptions, DpsError, type WallClock } from '../../base/index.js'
 import {
   type Cluster,
@@ -21,7 +21,7 @@ export interface FailuresComponents {
   overview: Pick<ExtentOverview, 'index' | 'rate'>
   watch: Pick<ClusterWatch, 'members'>
   members(): ReadonlyMap<string, CopyMember>
-  /** This node's replica, if it has one. */
+  /** Returns the state of this node's replica, if it has one. */
   state(): Getter | undefined
   drills: Pick<Drills, 'run'>
   clock: WallClock
@@ -29,17 +29,21 @@ export interface FailuresComponents {
 
 /** The nodes and disks that are assumed to fail at the same time. */
 export interface FailureScenario {
-  /** Names, or beginnings of peer ids. */
+  /** The failing nodes, as names or peer id prefixes. */
   nodes: readonly string[]
-  /** All nodes of this zone. Empty: none. */
+  /** A zone in which all nodes fail, or an empty string for none. */
   zone: string
-  /** The beginning of the id of a disk. Empty: none. */
+  /** Id prefix of a failing disk, or an empty string for none. */
   disk: string
 }
 
-/** Long enough to see how the others notice it, and too short for them to replace its copies. */
+/**
+ * Default duration of a drill: long enough to watch the other nodes notice the failure, but too
+ * short for them to replace the node's copies.
+ */
 const DRILL_MS = 2 * 60_000
 
+/** Predicts the outcome of failure scenarios, and runs drills when they are safe. */
 export class Failures {
   readonly #components: FailuresComponents
   readonly #graceMs: number
@@ -50,11 +54,11 @@ export class Failures {
   }
 
   /**
-   * Calculates what would happen after this failure. Changes nothing.
+   * Predicts what would happen after the given failure, without changing anything.
    *
    * @throws NOT_FOUND for an unknown node, zone or disk
-   * @throws INVALID_ARGUMENT if nothing is named, or if a name matches several nodes
-   * @throws UNAVAILABLE until all extents were read
+   * @throws INVALID_ARGUMENT if the scenario is empty, or if a name matches several nodes
+   * @throws UNAVAILABLE while the extent index is still loading
    */
   simulate({ nodes, zone, disk }: FailureScenario): FailureOutcome {
     const { cluster, overview, records, members: current } = this.#components
@@ -88,7 +92,10 @@ export class Failures {
     })
   }
 
-  /** A vault on any disk of its node counts for each of them, like the other files of that node. */
+  /**
+   * Returns the size of the cold files that the failure would affect. A vault on any disk of a node
+   * is attributed to each of that node's disks, like the node's other files.
+   */
   #coldBytesOn(failed: ReadonlySet<string>, disk: LostDisk | undefined): number {
     const state = this.#components.state()
     if (state === undefined) return 0
@@ -101,12 +108,13 @@ export class Failures {
   }
 
   /**
-   * Lets a node act as if it had failed. It comes back by itself.
+   * Makes a node behave as if it had failed. The node recovers automatically afterwards.
    *
-   * @param node a name, or the beginning of a peer id
-   * @param durationMs from 1 second to 10 minutes; 0 means 2 minutes
-   * @throws FAILED_PRECONDITION if the cluster would lose its quorum, or its files would tolerate no further failure
-   * @throws the errors of {@link simulate} and of `Drills.run`
+   * @param node a node name or a peer id prefix
+   * @param durationMs from 1 second to 10 minutes, or 0 for the default of 2 minutes
+   * @throws FAILED_PRECONDITION if the cluster would lose its quorum or its files would have no
+   *   redundancy left
+   * @throws any error from {@link simulate} or `Drills.run`
    */
   async drill(
     node: string,

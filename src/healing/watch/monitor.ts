@@ -1,6 +1,6 @@
 /**
- * Observes the cluster in the background: takes samples for charts, checks the history once a day or less, and reports
- * alerts.
+ * Monitors the cluster in the background. It takes samples for charts, and verifies the history at
+ * most once a day so that corruption raises an alert.
  */
 
 import {
@@ -21,7 +21,7 @@ import { type ClusterSample, SAMPLE_EVERY_MS, Samples } from './samples.js'
 export interface MonitorComponents extends WorkerComponents {
   watch(): Pick<ClusterWatch, 'nodes'>
   history: Pick<History, 'verify'>
-  /** Returns another number whenever this node has written something. */
+  /** Returns a counter that changes whenever this node has written something. */
   changes(): number
   table: Pick<Table, 'get' | 'put'>
   clock: Pick<Clock, 'now' | 'monotonicMs'>
@@ -30,23 +30,33 @@ export interface MonitorComponents extends WorkerComponents {
 const SAMPLES_KEY = 'samples'
 const SAVE_EVERY_MS = 5 * 60_000
 const VERIFY_EVERY_MS = 24 * 3_600_000
-/** The history is checked for the first time when the start is long over. */
+/** Delay before the first history check, so that it does not slow down startup. */
 const VERIFY_FIRST_MS = 10 * 60_000
-/** The check reads all sealed states, and a part of the blocks. It takes at most this part of the time. */
+/**
+ * Maximum fraction of time spent on the history check, which reads all sealed states and some of
+ * the blocks.
+ */
 const VERIFY_SHARE = 0.1
-/** After a check that worked for longer and found nothing, the next one waits for a multiple of that time, also over restarts. */
+/**
+ * Working time above which a history check counts as long. After a long check that found nothing,
+ * the next one is delayed by a multiple of that time, even across restarts.
+ */
 const VERIFY_LONG_MS = 10_000
 const VERIFY_REST_FACTOR = 2_000
 const VERIFY_REST_MS_MAX = 30 * VERIFY_EVERY_MS
 const VERIFIED_KEY = 'history-check-due'
-/** The height at which the next part begins. Negative while a block is damaged. */
+/**
+ * Key of the block height at which the next partial check starts. The value is negative while a
+ * block is corrupt.
+ */
 const VERIFY_FROM_KEY = 'history-check-from'
 
+/** Service that samples cluster statistics for charts and periodically verifies the history. */
 export class Monitor implements Part {
   readonly serviceId = 'monitor'
   readonly moves = new Moves()
   readonly samples = new Samples()
-  /** The number of damaged history blocks that the last check has found. */
+  /** Number of corrupt history blocks found by the last check. */
   damagedBlocks = 0
   readonly #components: MonitorComponents
   readonly #sampler: PacedWorker
@@ -68,6 +78,7 @@ export class Monitor implements Part {
     })
   }
 
+  /** Loads the saved samples, and starts sampling and the periodic history check. */
   async start(): Promise<void> {
     const saved = await this.#components.table.get(SAMPLES_KEY)
     if (saved !== undefined) this.samples.load(Buffer.from(saved).toString())
@@ -75,12 +86,15 @@ export class Monitor implements Part {
     this.#verifier.start(VERIFY_FIRST_MS)
   }
 
+  /** Stops the background work and saves the samples. */
   async stop(): Promise<void> {
     await Promise.all([this.#sampler.stop(), this.#verifier.stop()])
     await this.#save()
   }
 
-  /** The samples of the last `rangeMs` milliseconds. */
+  /**
+   * Returns the samples from the last `rangeMs` milliseconds, along with the interval between them.
+   */
   readSamples(rangeMs: number): { stepMs: number; samples: ClusterSample[] } {
     return this.samples.read(rangeMs, this.#components.clock.now())
   }
@@ -115,14 +129,15 @@ export class Monitor implements Part {
       Number(Buffer.from((await table.get(key)) ?? '').toString())
     const dueMs = await numberAt(VERIFIED_KEY)
     const leftMs = dueMs - clock.now()
-    // More is left only if the clock was ahead.
+    // More time than the maximum can only remain if the clock was running ahead.
     if (!(leftMs > 0 && leftMs <= VERIFY_REST_MS_MAX)) {
       const startedMs = clock.monotonicMs()
       const saved = (await numberAt(VERIFY_FROM_KEY)) || 1
       const from = Math.abs(saved)
-      // Only long checks save when the next one is due.
+      // Only long checks save a due time, so `dueMs` shows whether the checks are long.
       const days = dueMs > 0 ? VERIFY_REST_MS_MAX / VERIFY_EVERY_MS : 1
-      // Damage must not vanish from the alerts because another part has its turn, also not after a restart.
+      // After corruption is found, everything is checked, even across restarts. Otherwise the alert
+      // would disappear when the check moved on to another part.
       const part = { from: this.damagedBlocks === 0 && saved > 0 ? from : undefined, days }
       for await (const event of history.verify({ ...options, ...part, share: VERIFY_SHARE })) {
         if (event.type !== 'summary') continue
@@ -136,7 +151,7 @@ export class Monitor implements Part {
       if (workedMs > VERIFY_LONG_MS && this.damagedBlocks === 0)
         await table.put(VERIFIED_KEY, Buffer.from(`${clock.now() + restMs}`))
     }
-    // Together with the other work that wakes the disks.
+    // Aligned with the other periodic work that wakes the disks.
     return untilMultipleOf(VERIFY_EVERY_MS, clock)
   }
 }

@@ -1,24 +1,31 @@
-/** Remembers which nodes have fetched files of the cluster, for `/admin/rebalances`. */
+/** Tracks the periods in which nodes were fetching the cluster's files, for `/admin/rebalances`. */
 
-/** A period in which one node had files of the cluster to fetch. Times are milliseconds since the epoch. */
+/**
+ * A period during which one node had files to fetch. Times are in milliseconds since the Unix
+ * epoch.
+ */
 export interface Move {
-  /** The node that fetches. */
+  /** Peer id of the node that is fetching. */
   peerId: string
   startedAtMs: number
-  /** Undefined while it is running. */
+  /** Time at which the move finished, or undefined while it is in progress. */
   endedAtMs: number | undefined
-  /** The highest value that `leftBytes` has had. */
+  /** Highest value that `leftBytes` has reached during this move. */
   totalBytes: number
   leftBytes: number
 }
 
 const FINISHED_MAX = 100
 
+/** Keeps the moves in progress and the 100 most recently finished ones in memory. */
 export class Moves {
   readonly #running = new Map<string, Move>()
   #finished: Move[] = []
 
-  /** Call this regularly with what each node still has to fetch. */
+  /**
+   * Starts, updates and finishes moves based on how many bytes each node still has to fetch. Call
+   * it regularly.
+   */
   update(nodes: readonly { peerId: string; pendingBytes: number }[], nowMs: number): void {
     const pending = new Map(nodes.map(({ peerId, pendingBytes }) => [peerId, pendingBytes]))
     for (const [peerId, move] of this.#running) {
@@ -36,7 +43,7 @@ export class Moves {
     }
   }
 
-  /** The running ones first, then the finished ones, the latest first. */
+  /** Lists the moves in progress, followed by the finished moves, most recent first. */
   list(): Move[] {
     return [...this.#running.values(), ...this.#finished.toReversed()]
   }

@@ -1,52 +1,77 @@
-/** Says what the files still lack: a second machine, a backup, a way to alert a person. Pure. */
+/**
+ * Pure functions that report which safeguards the files have or still need: a second disk, a second
+ * machine, a backup, and alerts.
+ */
 
 import type { Spare } from '../copies/spares.js'
 import type { AlertChannel } from './alert-channels.js'
 import { SPARE_OFF_MS } from './alerts.js'
 import type { WatchedNode } from './watched-cluster.js'
 
-/** The fields are described in `protos/dps/api/v1/monitor.proto`. */
+/** Status of one safeguard. The fields are described in `protos/dps/api/v1/monitor.proto`. */
 export interface Safeguard {
   id: 'disks' | 'machine' | 'backup' | 'alerts'
   state: 'missing' | 'weak' | 'done'
   message: string
 }
 
-/** A vault, as far as it is a backup. */
+/** The properties of a vault that determine how good a backup it is. */
 export interface Backup {
   name: string
-  /** A sentence that says why nobody should rely on it. Empty if there is no such reason. */
+  /**
+   * A sentence that explains why the backup should not be relied on, or an empty string if it is
+   * reliable.
+   */
   doubt: string
-  /** True for the overflow, which has the only copy of some files. */
+  /** True for the overflow vault, which has the only copy of some files. */
   isOverflow: boolean
   isFolder: boolean
-  /** True for a folder with cold files, unless a vault at another place copies them. */
+  /**
+   * True for a folder vault that holds cold files, unless a vault in another location also has
+   * them.
+   */
   isOnlyMachine?: boolean
-  /** The folders and buckets that it leaves out on purpose. They are mentioned, but don't make it a weak backup. */
+  /**
+   * Folders and buckets that are deliberately excluded from the backup. They are mentioned in the
+   * message, but don't make the backup weak.
+   */
   excludedPaths?: readonly string[]
 }
 
 export interface SafeguardsInput {
   nodes: readonly Pick<WatchedNode, 'kind'>[]
-  /** See `FilesHealth`. Undefined if it is not known yet. */
+  /**
+   * Number of node failures that the files can tolerate, as in `FilesHealth`. Undefined if it is
+   * not known yet.
+   */
   failuresTolerated: number | undefined
-  /** See `FilesHealth`. Set only if a machine protects its disks. */
+  /**
+   * Whether the files would survive the loss of a machine, as in `FilesHealth`. Set only if some
+   * machine protects its disks.
+   */
   survivesMachine?: boolean | undefined
-  /** @default none */
+  /**
+   * Status of the spares.
+   * @default none
+   */
   spares?: readonly Pick<Spare, 'completeAtMs' | 'message'>[]
-  /** The cluster's time. */
+  /** Current cluster time. */
   nowMs?: number
   backups: readonly Backup[]
-  /** False if `history.interval` is `never`. Vaults copy only what is sealed. */
+  /**
+   * False if `history.interval` is `never`. This matters because vaults copy only sealed states.
+   */
   sealsByItself: boolean
   channels: readonly AlertChannel[]
 }
 
 type Finding = [state: Safeguard['state'], message: string]
 
+/** Rates each safeguard as missing, weak or done, with a message for the user. */
 export function safeguardsOf(input: SafeguardsInput): Safeguard[] {
   const named = (id: Safeguard['id'], [state, message]: Finding) => ({ id, state, message })
-  // With several machines, the loss of a disk is no worse than that of a machine.
+  // With several machines, losing a disk is no worse than losing a machine, so disks are not listed
+  // separately.
   const isSingle = input.nodes.filter(({ kind }) => kind === 'full-time').length < 2
   return [
     ...(isSingle ? [named('disks', disks(input))] : []),
@@ -106,7 +131,7 @@ function alerts({ channels, nodes }: SafeguardsInput): Finding {
   if (working.length === 0) return ['weak', `${channels[0]!.problem.replace(/^./, upper)}.`]
   const goTo = (some: readonly AlertChannel[]) =>
     `Alerts go to ${some.map(({ target }) => target).join(' and ')}.`
-  // Part-time nodes are often off.
+  // Part-time nodes are often offline, so they cannot be relied on to send alerts.
   if (nodes.filter(({ kind }) => kind !== 'part-time').length < 2)
     return [
       'done',

@@ -1,38 +1,52 @@
-/** Keeps measurements of the cluster for charts: the last hour in detail, older ones as averages. */
+/**
+ * Stores cluster measurements for charts: the last hour at full resolution, and older data as
+ * averages.
+ */
 import { CLOCK_TOLERANCE_MS, HOUR_MS } from '../../base/index.js'
 
 export interface ClusterSample {
   timeMs: number
-  /** Bytes per second between the cluster and its clients. */
+  /** Bytes per second received from clients. `outRate` is the rate in the opposite direction. */
   inRate: number
   outRate: number
-  /** How long a write takes on the slowest node, and on average. */
+  /** Write latency on the slowest node. `writeMs` is the average over the nodes. */
   writeMsMax: number
   writeMs: number
-  /** Bytes used on all nodes. */
+  /** Total bytes used across all nodes. */
   usedBytes: number
 }
 
 const SAMPLES = 360
-/** The time that each level covers. Each has {@link SAMPLES} samples, so all of them take 70 KB. */
+/**
+ * Time span covered by each resolution level. Each level has {@link SAMPLES} samples, about 70 KB
+ * in total.
+ */
 const RANGES_MS = [HOUR_MS, 24 * HOUR_MS, 7 * 24 * HOUR_MS, 30 * 24 * HOUR_MS]
 export const SAMPLE_EVERY_MS = HOUR_MS / SAMPLES
 
-/** A forecast needs samples of at least this time. */
+/** Minimum time span that the samples must cover before a forecast is made. */
 const FORECAST_MS_MIN = 24 * HOUR_MS
 const FORECAST_MS_MAX = 365 * 24 * HOUR_MS
 
+/**
+ * Fixed-size time series of cluster samples at four resolutions, covering an hour, a day, a week
+ * and 30 days.
+ */
 export class Samples {
   readonly #levels: ClusterSample[][] = RANGES_MS.map(() => [])
-  /** Samples of each level that are not averaged yet. */
+  /** For each level, the samples that have not been averaged yet. */
   readonly #open: ClusterSample[][] = RANGES_MS.map(() => [])
 
+  /**
+   * Adds a sample to every level, averaging the pending samples whenever a level's time step ends.
+   */
   add(sample: ClusterSample): void {
     RANGES_MS.forEach((rangeMs, level) => {
       const open = this.#open[level]!
       const stepMs = rangeMs / SAMPLES
       const samples = this.#levels[level]!
-      // Samples from a clock that was ahead would stay at the end of every chart.
+      // Samples taken while the clock was running ahead are dropped, because they would stay at the
+      // end of every chart.
       for (const list of [samples, open]) {
         while ((list.at(-1)?.timeMs ?? 0) > sample.timeMs + CLOCK_TOLERANCE_MS) list.pop()
       }
@@ -46,7 +60,10 @@ export class Samples {
     })
   }
 
-  /** The samples of this time until now, the oldest first. */
+  /**
+   * Returns the samples from the last `rangeMs` milliseconds, oldest first, at the finest
+   * resolution that covers the range.
+   */
   read(rangeMs: number, nowMs: number): { stepMs: number; samples: ClusterSample[] } {
     const found = RANGES_MS.findIndex((covered) => covered >= rangeMs)
     const level = found < 0 ? RANGES_MS.length - 1 : found
@@ -57,7 +74,10 @@ export class Samples {
     }
   }
 
-  /** Time until `freeBytes` are used if the files grow as before. Undefined if it is not known. */
+  /**
+   * Estimates the time until `freeBytes` are used up at the current growth rate. Returns undefined
+   * if there is too little data, usage is not growing, or the result is more than a year.
+   */
   fullInMs(freeBytes: number): number | undefined {
     const samples = this.#levels.at(-1)!
     const first = samples[0]
@@ -67,15 +87,16 @@ export class Samples {
     const grownBytes = last.usedBytes - first.usedBytes
     if (tookMs < FORECAST_MS_MIN || grownBytes <= 0) return undefined
     const leftMs = (freeBytes / grownBytes) * tookMs
-    // Whole hours, so that the forecast doesn't change all the time.
+    // Rounded to whole hours, so that the forecast doesn't change constantly.
     return leftMs > FORECAST_MS_MAX ? undefined : Math.round(leftMs / HOUR_MS) * HOUR_MS
   }
 
+  /** Serializes the averaged samples for {@link load}. */
   toJson(): string {
     return JSON.stringify(this.#levels)
   }
 
-  /** Continues with saved samples. Ignores text that is damaged. */
+  /** Restores samples that were saved by {@link toJson}. Corrupt input is ignored. */
   load(json: string): void {
     let levels: unknown
     try {

@@ -1,4 +1,4 @@
-/** The state of the cluster and its nodes, as a dashboard shows it. */
+/** The state of the cluster and its nodes, in the form that dashboards display. */
 import type { NodeReport, SpaceUse, StoreTraffic } from '../../metadata/index.js'
 import type { FilesHealth } from '../copies/health.js'
 import type { NodeOverview } from '../copies/machines.js'
@@ -6,91 +6,111 @@ import type { Spare } from '../copies/spares.js'
 
 export interface WatchedCluster {
   clusterId: string
-  /** The node that answers. */
+  /** Peer id of the node that produced this state. */
   peerId: string
   leader: string | undefined
   term: number
-  /** Undefined until this node has read the state of the cluster. */
+  /** Health and size of the files. Undefined until this node has loaded the cluster state. */
   files: WatchedFiles | undefined
-  /** Problems that a person should look at, the most urgent first. */
+  /** Problems that need the user's attention, most urgent first. */
   alerts: Alert[]
-  /** Time until the nodes are full if the files grow as before. Undefined if it is not known. */
+  /**
+   * Estimated time until the nodes are full at the current growth rate. Undefined if there is no
+   * estimate.
+   */
   fullInMs: number | undefined
   vaults: WatchedVault[]
   spares: Spare[]
 }
 
-/** Times are milliseconds since the epoch; 0 means never. */
+/** Status of a vault. Times are in milliseconds since the Unix epoch, and 0 means never. */
 export interface WatchedVault {
   name: string
-  /** The time of the newest snapshot that lacks no file. */
+  /** Time of the newest snapshot that is not missing any files. */
   completeAtMs: number
-  /** Whether that snapshot has the newest sealed state. */
+  /** Whether the newest complete snapshot contains the latest sealed state. */
   isCurrent: boolean
-  /** When a restore was last tried. */
+  /** Time of the last test restore. */
   checkedAtMs: number
   storedBytes: number
-  /** The contents that are only in this vault. */
+  /** Number of files that are stored only in this vault. */
   coldFiles: number
-  /** Parts of further files. `coldBytes` includes them. */
+  /**
+   * Number of cold segments that belong to files not counted in `coldFiles`. Their size is included
+   * in `coldBytes`.
+   */
   coldSegments: number
   coldBytes: number
   lostColdFiles: number
   unavailableColdFiles: number
-  /** Whether contents move to it when the disks fill. */
+  /** Whether this is the overflow vault, to which files move when the disks fill up. */
   isOverflow: boolean
-  /** Whether it is the overflow, and nothing is known that keeps contents from moving. */
+  /** Whether this is the overflow vault and no known problem prevents files from moving to it. */
   takesOverflow: boolean
-  /** Another vault with a complete snapshot of all folders, and so of the cold files in it. Empty if there is none. */
+  /**
+   * Name of another vault that has a complete snapshot of all folders, and therefore of this
+   * vault's cold files. Empty if there is none.
+   */
   coldBackup: string
-  /** The folders and buckets that its settings or its newest complete snapshot leave out on purpose. */
+  /**
+   * Folders and buckets that are deliberately excluded by the vault's settings or by its newest
+   * complete snapshot.
+   */
   excludedPaths: string[]
-  /** In this month (UTC), of all members. Absent for a folder. */
+  /** Traffic of all members in the current month (UTC). Absent for a folder vault. */
   traffic?: StoreTraffic
 }
 
 export interface Alert {
-  /** Stays the same as long as the reason does. */
+  /** Identifier that stays the same for as long as the cause persists. */
   id: string
   level: 'warning' | 'critical'
   message: string
   hint: string
-  /** Peer id. Empty if it isn't about one node. */
+  /** Peer id of the affected node, or an empty string if the alert is not about a single node. */
   node: string
 }
 
 export interface WatchedFiles extends FilesHealth {
-  /** Size of all files, without further copies. */
+  /** Total size of all files, not counting redundant copies. */
   sizeBytes: number
-  /** Size of the files for which the nodes have room with the default policy. */
+  /** Total size of the additional files that the nodes can store under the default policy. */
   usableBytes: number
 }
 
 export interface WatchedNode extends NodeOverview {
   stateSinceMs: number
-  /** Set while a disk hangs or has just gone. The copies on the node don't count meanwhile. */
+  /**
+   * Set while a disk is hanging or has just disappeared. The node's copies do not count during that
+   * time.
+   */
   hasDiskTrouble?: true
-  /** Set if the node does not answer, also while its state is `suspect`, `draining` or `leaving`. */
+  /** Set if the node is not responding, even if its state is `suspect`, `draining` or `leaving`. */
   isSilent?: true
-  /** Empty if it is not known. */
+  /** Program version of the node, or an empty string if it is unknown. */
   version: string
-  /** 0 if it is not known. */
+  /** Time at which the node started, or 0 if it is unknown. */
   startedMs: number
   disks: WatchedDisk[]
   links: { peerId: string; latencyMs: number }[]
-  /** How far its clock is ahead of the cluster's time. Only for clocks that are wrong. */
+  /**
+   * How far the node's clock is ahead of the cluster time. 0 unless the clock is considered wrong.
+   */
   clockAheadMs: number
-  /** File bytes per second from and to clients. */
+  /**
+   * File data received from clients, in bytes per second. `clientOutRate` is the rate in the
+   * opposite direction.
+   */
   clientInRate: number
   clientOutRate: number
-  /** Bytes per second of chunks that other nodes have sent or asked for. */
+  /** Chunk data exchanged with other nodes, in bytes per second. */
   peerRate: number
-  /** How long the last write of metadata took until it was on disk. */
+  /** Time that the last metadata write took to reach the disk. */
   writeMs: number
-  /** Bytes that the node still has to fetch, and the nodes that have them. */
+  /** Number of bytes that the node still has to fetch. `sources` lists the nodes that have them. */
   pendingBytes: number
   sources: string[]
-  /** Undefined until the node has measured it. */
+  /** Disk usage by category. Undefined until the node has measured it. */
   space?: SpaceUse
 }
 
@@ -104,9 +124,15 @@ export interface WatchedDisk {
   capacityBytes: number
 }
 
-/** Start times are rounded to this, so that they stay the same from one report to the next. */
+/**
+ * Granularity to which start times are rounded, so that they stay stable from one report to the
+ * next.
+ */
 const START_STEP_MS = 10_000
-/** Measurements are rounded to two digits, because the last ones change all the time. */
+/**
+ * Number of significant digits to which measurements are rounded, because the remaining digits
+ * change constantly.
+ */
 const DIGITS = 2
 
 type MachineState = Pick<
@@ -133,7 +159,7 @@ const UNKNOWN: MachineState = {
   writeMs: 0,
 }
 
-/** Converts what a node has reported about its machine. */
+/** Converts a node's report about its machine into the form that dashboards display. */
 export function machineOf(report: NodeReport | undefined, nowMs: number): MachineState {
   if (report?.machine === undefined) return UNKNOWN
   const { version, uptimeMs, disks, links, writeUs, space, ...rates } = report.machine
@@ -141,7 +167,7 @@ export function machineOf(report: NodeReport | undefined, nowMs: number): Machin
   return {
     version,
     startedMs: Math.round(startedMs / START_STEP_MS) * START_STEP_MS,
-    // Members report the state of a disk as text.
+    // The cast is needed because members report the disk state as a plain string.
     disks: disks.map((disk) => ({ ...disk, freeBytes: disk.leftBytes }) as WatchedDisk),
     links: links.map(({ peerId, latencyUs }) => ({ peerId, latencyMs: rounded(latencyUs / 1000) })),
     clientInRate: rounded(rates.clientInRate),

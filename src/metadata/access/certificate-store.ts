@@ -1,6 +1,7 @@
 /**
- * The certificate authority of the cluster, with which each member signs the certificate of its own API. The state has
- * its key encrypted, as the secrets of S3 keys.
+ * Stores the cluster's certificate authority (CA), which each member uses to sign the TLS
+ * certificate of its own API. Like the secrets of S3 keys, the CA's private key is stored encrypted
+ * in the replicated state.
  */
 import { type AbortOptions, toDpsError } from '../../base/index.js'
 import { keyIdOf } from '../../chain/index.js'
@@ -21,9 +22,16 @@ export interface AuthorityStoreComponents {
   memberKeys: Pick<MemberKeys, 'find' | 'createSecret'>
 }
 
-/** @param hosts the names for which the former authority could sign */
+/**
+ * Generates a new certificate authority.
+ * @param hosts the host names that the previous CA was allowed to sign for
+ */
 export type CreateAuthority = (hosts: readonly string[]) => Promise<CertificateAuthority>
 
+/**
+ * Reads, creates and replaces the cluster's certificate authority, and handles the encryption of
+ * its private key.
+ */
 export class AuthorityStore {
   readonly #components: AuthorityStoreComponents
 
@@ -32,10 +40,11 @@ export class AuthorityStore {
   }
 
   /**
-   * Returns the authority of the cluster. The first call in a cluster creates it, and so does the first one after it
-   * was retired.
+   * Returns the cluster's certificate authority, creating one if the cluster has none yet or the
+   * previous one was retired.
    *
-   * @throws UNAVAILABLE while the cluster has none and no majority answers, or no member can send its key
+   * @throws UNAVAILABLE if a CA must be created but there is no quorum, or if no member can supply
+   *   the decryption key
    */
   async open(create: CreateAuthority, options: AbortOptions = {}): Promise<CertificateAuthority> {
     const { metadata } = this.#components
@@ -46,18 +55,24 @@ export class AuthorityStore {
     try {
       return await this.#create('setAuthority', create, options)
     } catch (error) {
-      // Another member was faster.
+      // Another member won the race to create it.
       if (toDpsError(error).code !== 'ALREADY_EXISTS') throw error
       return this.open(create, options)
     }
   }
 
-  /** Creates a new authority. It needs no key of the former one. */
+  /**
+   * Replaces the certificate authority with a new one. This works even if the old CA's key is
+   * unavailable.
+   */
   async replace(create: CreateAuthority, options: AbortOptions = {}): Promise<void> {
     await this.#create('replaceAuthority', create, options)
   }
 
-  /** The names of the authorities. `current` is undefined if the cluster has none now. `former` has the newest last. */
+  /**
+   * Returns the names of the current and former certificate authorities. `current` is undefined if
+   * the cluster has no active CA. `former` is ordered from oldest to newest.
+   */
   async names(
     options: AbortOptions = {},
   ): Promise<{ current?: AuthorityName; former: AuthorityName[] }> {
@@ -68,7 +83,10 @@ export class AuthorityStore {
     return isRetired(record) ? { former: [...former, own] } : { current: own, former }
   }
 
-  /** The listener runs after the authority may have changed. @returns removes the listener */
+  /**
+   * Registers a listener that is called whenever the certificate authority may have changed.
+   * @returns a function that removes the listener
+   */
   onChange(listener: () => void): () => void {
     return this.#components.metadata.onApplied(listener, [AUTHORITY_KEY])
   }
@@ -82,7 +100,7 @@ export class AuthorityStore {
     const { key, ...created } = await create(
       readAuthority(await metadata.read(options))?.hosts ?? [],
     )
-    // Always a new key for the encryption: a lost machine has the earlier ones.
+    // Always use a new encryption key, because a lost machine still has the earlier ones.
     const sealedKey = (await memberKeys.createSecret()).encrypt(key)
     await metadata.execute({ type, ...created, sealedKey }, options)
     return { ...created, key }

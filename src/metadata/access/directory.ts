@@ -1,4 +1,4 @@
-/** The users and tokens that this node knows. */
+/** Looks up users and tokens in this node's replica. */
 
 import type { AbortOptions } from '../../base/index.js'
 import { type AuditRecord, listAuditRecords } from '../audit/index.js'
@@ -30,8 +30,11 @@ export interface AccessDirectoryComponents {
 const SUBJECTS = [PREFIX.users, PREFIX.tokens, PREFIX.logins, PREFIX.s3Keys, CLUSTER_KEY]
 
 /**
- * The synchronous methods read this node's replica without waiting, because every API call needs them. Changes that
- * other nodes have accepted arrive a moment later. Without a replica, they find no users and no tokens.
+ * Provides access to the cluster's users, tokens and logins.
+ *
+ * The synchronous methods read the local replica without waiting, because every API call depends on
+ * them. They may therefore briefly miss changes made through other nodes. If the node has no
+ * replica, they find no users or tokens.
  */
 export class AccessDirectory {
   readonly #components: AccessDirectoryComponents
@@ -40,61 +43,81 @@ export class AccessDirectory {
     this.#components = components
   }
 
+  /** Looks up a user by name in the local replica. */
   user(name: string): User | undefined {
     const { replica } = this.#components.current
     return replica && readUser(replica.machine, name)
   }
 
+  /** Looks up a token by id in the local replica. The result may be an expired token. */
   token(id: string): AccessToken | undefined {
     const { replica } = this.#components.current
     return replica && readToken(replica.machine, id)
   }
 
-  /** Whether a user, token or S3 key is gone, or the folder of a link is no longer at its path. */
+  /**
+   * Checks whether a credential has been revoked: its user, token or S3 key was removed, or a
+   * link's folder is no longer at the shared path. Returns true if the node has no replica.
+   */
   hasEnded(credential: Credential): boolean {
     const { replica } = this.#components.current
     return replica === undefined || hasEnded(replica.machine, credential)
   }
 
-  /** The number of nodes that were reported as lost. Undefined while that is not known. */
+  /**
+   * Returns the number of nodes that have been reported as lost, or undefined if that is not known
+   * yet.
+   */
   lostNodes(): number | undefined {
     const { replica } = this.#components.current
     const cluster = replica && readCluster(replica.machine)
     return cluster && (cluster.lostNodes ?? 0)
   }
 
+  /** Returns a user's browser logins from the local replica, oldest first. */
   logins(user: string): readonly LoginRecord[] {
     const { replica } = this.#components.current
     return replica === undefined ? [] : readLogins(replica.machine, user)
   }
 
-  /** Whether a bucket or folder with this name has a policy or a public ACL. */
+  /**
+   * Checks whether the bucket or top-level folder with this name has a bucket policy or a public
+   * ACL.
+   */
   isPublicBucket(name: string): boolean {
     const { replica } = this.#components.current
     const has = (name: string) => replica?.machine.get(publicAccessKey(name)) !== undefined
     return has(s3BucketName(name)) || has(name)
   }
 
+  /** Returns all users, sorted by name. The read is linearizable by default. */
   async users(options: AbortOptions = {}): Promise<User[]> {
     return listUsers(await this.#components.metadata.read(options), options)
   }
 
-  /** Resolves when this node knows all changes that any member has acknowledged. */
+  /** Waits until the local replica contains every change that any member has acknowledged. */
   async catchUp(options: AbortOptions = {}): Promise<void> {
     await this.#components.metadata.read(options)
   }
 
+  /** Returns all tokens, sorted by id. The read is linearizable by default. */
   async tokens(options: AbortOptions = {}): Promise<AccessToken[]> {
     return listTokens(await this.#components.metadata.read(options), options)
   }
 
-  /** The shared audit log, the newest entry first. Without a quorum, it is what this node has. */
+  /**
+   * Returns the cluster's audit log, newest entry first. Without a quorum, it falls back to the
+   * local replica.
+   */
   async auditRecords(options: AbortOptions = {}): Promise<AuditRecord[]> {
     const view = await this.#components.metadata.read({ ...options, onStale: () => {} })
     return listAuditRecords(view, options)
   }
 
-  /** Changes users, tokens or logins. Rejects like {@link MetadataClient.execute}. */
+  /**
+   * Executes a command that changes users, tokens or logins. Fails with the same errors as
+   * {@link MetadataClient.execute}.
+   */
   change<C extends CommandOf<(typeof ACCESS_COMMANDS | typeof LOGIN_COMMANDS)[number]['type']>>(
     command: C,
     options?: ExecuteOptions,
@@ -102,7 +125,11 @@ export class AccessDirectory {
     return this.#components.metadata.execute(command, options)
   }
 
-  /** The listener runs after users, tokens, logins, S3 keys or `lostNodes` may have changed. @returns removes the listener */
+  /**
+   * Registers a listener that is called whenever users, tokens, logins, S3 keys or `lostNodes` may
+   * have changed.
+   * @returns a function that removes the listener
+   */
   onChange(listener: () => void): () => void {
     return this.#components.metadata.onApplied(listener, SUBJECTS)
   }

@@ -1,4 +1,4 @@
-/** Users, tokens, S3 keys and the certificate authority, as the gateway uses them. */
+/** The gateway's interface to users, tokens, S3 keys and the certificate authority. */
 export { AuthorityStore } from './certificate-store.js'
 export { AccessDirectory } from './directory.js'
 export { S3Keys, type S3KeyWithSecret } from './s3-keys.js'

@@ -1,9 +1,12 @@
 /**
- * The access keys of S3 clients. Signature version 4 needs the secret of a key itself, not only its hash. So the
- * state contains the secrets encrypted, with a key that each member has in a file of its own ({@link MemberKeys}).
- * Neither the log nor a history contains a readable secret.
+ * Manages the access keys of S3 clients.
  *
- * The key in the settings of a node is not stored, and works only on that node. So it changes and ends with the settings.
+ * Verifying an AWS Signature Version 4 requires the secret itself, so storing a hash is not enough.
+ * Instead, the secrets are encrypted with a key that each member keeps in a separate file
+ * ({@link MemberKeys}). Neither the Raft log nor the history ever contains a plaintext secret.
+ *
+ * A key configured in a node's settings is not replicated and works only on that node, so editing
+ * the settings is enough to change or revoke it.
  */
 
 import { randomBytes } from 'node:crypto'
@@ -25,41 +28,55 @@ import {
 export interface S3KeysComponents extends WorkerComponents {
   metadata: Pick<Metadata, 'execute' | 'read' | 'onApplied'>
   memberKeys: Pick<MemberKeys, 'find' | 'createSecret'>
-  /** True while the node has not joined the cluster that its settings name. */
+  /** Returns true until the node has joined the cluster configured in its settings. */
   isJoining(): boolean
 }
 
-/** The key in the settings of this node. Both are empty without one. */
+/** The access key configured in this node's settings. Both fields are empty if there is none. */
 export interface S3KeysInit {
   accessKey: string
   secretKey: string
 }
 
-/** The key in the settings has `createdAtMs` 0. */
+/**
+ * An S3 access key without its secret. `createdAtMs` is 0 for the key configured in the settings.
+ */
 export interface S3Key extends Omit<S3KeyRecord, 'sealed'> {
   id: string
 }
 
 export interface S3KeyWithSecret extends S3Key {
-  /** Must not be logged. */
+  /** The secret access key. Must not be logged. */
   secret: string
 }
 
 const RETRY_MS = 10_000
-/** As long as those of AWS, because some programs check this. */
+/**
+ * Length of an access key id. It matches that of AWS key ids, because some clients validate the
+ * length.
+ */
 const ID_CHARS = 20
 const SECRET_BYTES = 30
 const ALPHABET = 'ABCDEFGHIJKLMNOPQRSTUVWXYZ234567'
 
+/**
+ * Creates, removes and looks up S3 access keys. A background worker prefetches the keys needed to
+ * decrypt their secrets.
+ */
 export class S3Keys extends WorkerPart {
   readonly serviceId = 's3-keys'
   readonly #components: S3KeysComponents
-  /** Decrypted keys, by id. The record shows whether the key is still the same. */
+  /**
+   * Cache of decrypted keys, by id. The stored ciphertext is used to detect that a key has changed.
+   */
   readonly #known = new Map<string, { sealed: Uint8Array; key: S3KeyWithSecret }>()
   readonly #configured: S3KeyWithSecret | undefined
   protected readonly worker: PacedWorker
 
-  /** @throws INVALID_ARGUMENT if only one half of the key is set */
+  /**
+   * Creates the service, optionally with the access key from the node's settings.
+   * @throws INVALID_ARGUMENT if only one of `accessKey` and `secretKey` is set
+   */
   constructor(components: S3KeysComponents, { accessKey: id, secretKey: secret }: S3KeysInit) {
     super()
     if ((id === '') !== (secret === '')) {
@@ -69,8 +86,8 @@ export class S3Keys extends WorkerPart {
     }
     if (id !== '') this.#configured = { id, secret, path: '/', readOnly: false, createdAtMs: 0 }
     this.#components = components
-    // The member that has created the encryption key may be lost, so all others get it soon. The same goes for the
-    // key that encrypts the certificate authority.
+    // The member that created an encryption key could be lost, so every other member fetches the
+    // key promptly. This includes the key that encrypts the certificate authority.
     this.worker = new PacedWorker(components, (signal) => this.#learn({ signal }), {
       name: 's3-keys',
       follow: () => [
@@ -82,7 +99,10 @@ export class S3Keys extends WorkerPart {
     })
   }
 
-  /** Creates a key with a random id and secret. Rejects like `MetadataClient.execute`. */
+  /**
+   * Creates an access key with a random id and secret. Fails with the same errors as
+   * `MetadataClient.execute`.
+   */
   async create(
     rights: Pick<S3Key, 'path' | 'readOnly' | 'user'>,
     options: AbortOptions = {},
@@ -99,7 +119,11 @@ export class S3Keys extends WorkerPart {
     return { id, secret, ...rights, createdAtMs: Date.now() }
   }
 
-  /** @throws NOT_FOUND if there is no such key, FAILED_PRECONDITION for the key in the settings */
+  /**
+   * Revokes an access key.
+   * @throws NOT_FOUND if there is no such key
+   * @throws FAILED_PRECONDITION if the key is configured in the node's settings
+   */
   async remove(id: string, options: AbortOptions = {}): Promise<void> {
     if (id === this.#configured?.id) {
       throw new DpsError('FAILED_PRECONDITION', `the key ${id} is in the settings of this node`, {
@@ -109,7 +133,10 @@ export class S3Keys extends WorkerPart {
     await this.#components.metadata.execute({ type: 'removeS3Key', id }, options)
   }
 
-  /** All keys, without their secrets. The key in the settings comes first. */
+  /**
+   * Returns all access keys without their secrets. The key configured in the settings, if any,
+   * comes first.
+   */
   async list(options: AbortOptions = {}): Promise<S3Key[]> {
     const records = await listS3Keys(await this.#components.metadata.read(options), options)
     const keys = records.map(({ sealed: _, ...key }) => key)
@@ -119,14 +146,16 @@ export class S3Keys extends WorkerPart {
   }
 
   /**
-   * Finds a key by its id. Returns the same object until the key changes.
+   * Looks up an access key by id and decrypts its secret. Repeated calls return the same object
+   * until the key changes.
    *
-   * @throws UNAVAILABLE if no member could send the key with which the secret is encrypted, or the node has yet to join
+   * @throws UNAVAILABLE if no member can supply the decryption key, or if the node has not joined
+   *   its cluster yet
    */
   async find(id: string, options: AbortOptions = {}): Promise<S3KeyWithSecret | undefined> {
     const { metadata, isJoining } = this.#components
     if (id === this.#configured?.id) {
-      // Objects would go into the node's own cluster, which it is about to leave.
+      // Objects would be written to the node's own single-node cluster, which it is about to leave.
       if (isJoining()) throw new DpsError('UNAVAILABLE', 'this node has not joined its cluster yet')
       return this.#configured
     }

@@ -1,4 +1,7 @@
-/** Reads and changes the questions about mass changes. The caller checks who may see which. */
+/**
+ * Reads and updates the confirmation questions that sync asks before a mass change. The caller is
+ * responsible for access control.
+ */
 
 import type { AbortOptions, WallClock } from '../../base/index.js'
 import type { ExecuteOptions, Metadata } from '../client/index.js'
@@ -18,7 +21,7 @@ import {
 
 export interface SyncQuestionsComponents {
   metadata: Pick<Metadata, 'read' | 'execute'>
-  /** The cluster's time. */
+  /** The cluster clock. */
   clock: WallClock
 }
 
@@ -29,6 +32,10 @@ interface OpenQuestion extends QuestionRecord {
   encrypted: number
 }
 
+/**
+ * Lists and updates sync's questions about mass changes, and the users' answers. Expired questions
+ * are ignored.
+ */
 export class SyncQuestions {
   readonly #components: SyncQuestionsComponents
 
@@ -36,7 +43,10 @@ export class SyncQuestions {
     this.#components = components
   }
 
-  /** The unanswered questions of the computers that still wait. @param isShown gets the id of a device or node */
+  /**
+   * Returns the unanswered questions that a device or node is still waiting on.
+   * @param isShown decides, given the id of a device or node, whether to include its questions
+   */
   async open(
     isShown: (asker: string) => boolean,
     options: AbortOptions = {},
@@ -53,9 +63,11 @@ export class SyncQuestions {
   }
 
   /**
-   * Yields the answers that concern some folders, the oldest first, with their places cut to these folders.
+   * Yields the answers that affect the given folders, oldest first. The places in each answer are
+   * restricted to those folders.
    *
-   * @param knownIds the answers with these ids, or about the changes with these ids, are left out
+   * @param knownIds ids of answers or change sets that the caller already knows. Matching answers
+   *   are skipped
    */
   async *answers(folders: Scope, knownIds: readonly string[], options: AbortOptions = {}) {
     const { view, questions } = await this.#read(options)
@@ -70,7 +82,7 @@ export class SyncQuestions {
     }
   }
 
-  /** Rejects like {@link MetadataClient.execute}. */
+  /** Asks or answers a question. Fails with the same errors as {@link MetadataClient.execute}. */
   async change(
     command: CommandOf<'askQuestion' | 'answerQuestion'>,
     options?: ExecuteOptions,

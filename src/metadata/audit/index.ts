@@ -1,4 +1,4 @@
-/** The records of the audit log that all members share. */
+/** The cluster-wide audit log, which is replicated to all members. */
 export type { AuditRecord } from '../../wire/state/types.js'
 export {
   AUDIT_RECORDS,

@@ -1,8 +1,10 @@
 /**
- * The audit log in the replicated state. Commands write it while they are applied, so no member can leave an entry out.
+ * Stores the audit log in the replicated state. Entries are written as part of applying a command,
+ * so no member can omit one.
  *
- * Entries are in journals, which are ring buffers. Each account has two journals for each node: one for routine changes,
- * and one for the others. So an account displaces only its own entries, and only through the same node.
+ * The log consists of ring buffers, called journals. Each account has two journals per node: one
+ * for routine changes and one for all other changes. An account can therefore only evict its own
+ * entries, and only those it made through the same node.
  */
 
 import { type AbortOptions, DAY_MS, DpsError } from '../../base/index.js'
@@ -22,11 +24,17 @@ import {
 } from '../machine/index.js'
 import { readNode } from '../members/index.js'
 
-/** Entries of one journal of routine changes. Every user can fill one, so it is small. */
+/** Capacity of a journal of routine changes. It is small because any user can fill one. */
 export const ROUTINE_ENTRIES_MAX = 1000
-/** Entries of one journal of other changes. Enough to create all possible users, with a quota each. */
+/**
+ * Capacity of a journal of non-routine changes. It is large enough to create the maximum number of
+ * users and give each a quota.
+ */
 export const GUARDED_ENTRIES_MAX = 50_000
-/** For so long, nothing displaces a change that isn't routine. */
+/**
+ * Minimum retention time for audit entries of non-routine changes. They cannot be evicted before
+ * then.
+ */
 export const GUARDED_MS = 90 * DAY_MS
 const TEXT_CHARACTERS_MAX = 300
 
@@ -34,9 +42,10 @@ export const AUDIT_RECORDS = recordCodec('an entry of the audit log', wire.Audit
 const AUDIT_COUNTS = recordCodec('the length of an audit log', wire.Counter)
 
 /**
- * Adds an entry for the command that is being applied.
+ * Appends an audit log entry for the command that is being applied.
  *
- * @throws RESOURCE_EXHAUSTED if it would displace an entry that is still guarded. The command then changes nothing
+ * @throws RESOURCE_EXHAUSTED if this would evict a non-routine entry that is younger than
+ *   `GUARDED_MS`. The command then has no effect
  */
 export function recordDeed(context: ApplyContext, deed: Deed & { action: string }): void {
   const { view, index, timeMs } = context
@@ -75,7 +84,7 @@ export function recordDeed(context: ApplyContext, deed: Deed & { action: string 
   view.putRecord(countKey, count + 1, AUDIT_COUNTS)
 }
 
-/** All entries, the newest first. */
+/** Returns all audit log entries, newest first. */
 export async function listAuditRecords(view: View, options?: AbortOptions): Promise<AuditRecord[]> {
   const found: AuditRecord[] = []
   for await (const rows of view.range(rangeOf(PREFIX.audit), options)) {

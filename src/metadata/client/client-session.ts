@@ -1,19 +1,26 @@
-/** The client side of a session: assigns sequence numbers and limits the number of unanswered commands. */
+/**
+ * The client side of a session. It assigns sequence numbers to commands and limits how many
+ * commands can be in flight at once.
+ */
 import { DpsError } from '../../base/index.js'
 import { SESSION_TTL_MS, SESSION_WINDOW } from '../machine/index.js'
 
 /**
- * The most proposals that may wait for a sequence number. More means that this node proposes faster than the
- * cluster can apply.
+ * Maximum number of proposals that may wait for a sequence number. Reaching it means that this node
+ * proposes commands faster than the cluster can apply them.
  */
 const WAITING_MAX = 16_384
 
+/**
+ * Allocates the sequence numbers of one client session. Every number in flight is less than
+ * `SESSION_WINDOW` above the lowest unanswered one; callers wait while the window is full.
+ */
 export class ClientSession {
   readonly id: number
-  /** Monotonic time at which the session was opened or last used. */
+  /** Monotonic time, in milliseconds, at which the session was opened or last used. */
   usedMs: number
   #next = 1
-  /** The lowest unanswered number, or the next number if all are answered. */
+  /** The lowest sequence number that is still in flight, or the next number if none is. */
   #lowest = 1
   readonly #open = new Set<number>()
   #waiting: (() => void)[] = []
@@ -23,18 +30,20 @@ export class ClientSession {
     this.usedMs = nowMs
   }
 
+  /** The lowest sequence number that is still in flight, or the next number if none is. */
   get lowest(): number {
     return this.#lowest
   }
 
+  /** Number of commands that are in flight in this session. */
   get size(): number {
     return this.#open.size
   }
 
   /**
-   * Returns the next sequence number. Waits while too many commands are unanswered.
+   * Allocates the next sequence number, waiting while too many commands are in flight.
    *
-   * @throws RESOURCE_EXHAUSTED if too many callers are waiting already
+   * @throws RESOURCE_EXHAUSTED if too many callers are already waiting
    */
   take(): number | Promise<number> {
     if (this.#waiting.length === 0 && this.#hasRoom()) return this.#take()
@@ -46,11 +55,11 @@ export class ClientSession {
     return new Promise((resolve) => this.#waiting.push(() => resolve(this.#take())))
   }
 
-  /** Releases a number after its command was answered or abandoned. */
+  /** Releases a sequence number after its command has completed or been abandoned. */
   answered(seq: number): void {
     this.#open.delete(seq)
-    // Counts upwards because finding the first element of the set takes time for every element deleted before
-    // it.
+    // Count upwards instead of taking the first element of the set, because finding that element
+    // gets slower with every element that was deleted before it.
     while (this.#lowest < this.#next && !this.#open.has(this.#lowest)) this.#lowest++
     while (this.#waiting.length > 0 && this.#hasRoom()) this.#waiting.shift()!()
   }
@@ -66,29 +75,39 @@ export class ClientSession {
   }
 }
 
-/** The session in which this node proposes. It is replaced if it was idle for too long. */
+/**
+ * Holds the session in which this node proposes commands, and replaces it after it has been idle
+ * for too long.
+ */
 export class CurrentSession {
   readonly #open: () => Promise<number>
   readonly #nowMs: () => number
   #session: ClientSession | undefined
   #opening: Promise<ClientSession> | undefined
 
-  /** @param open asks the cluster to open a session and returns the session's id */
+  /**
+   * Creates the holder without a session. The first one is opened on demand.
+   *
+   * @param open asks the cluster to open a session and returns the session's id
+   */
   constructor(open: () => Promise<number>, nowMs: () => number) {
     this.#open = open
     this.#nowMs = nowMs
   }
 
-  /** Undefined if a session must be opened first. */
+  /** The current session, or undefined if a new one must be opened first. */
   get ready(): ClientSession | undefined {
     const session = this.#session
     if (session === undefined) return undefined
-    // Replaced well before the cluster forgets it. A session with unanswered commands is kept.
+    // Replace an idle session well before the cluster expires it. A session with commands in flight
+    // is kept.
     const isKnown = session.size > 0 || this.#nowMs() - session.usedMs < SESSION_TTL_MS / 2
     return isKnown ? session : undefined
   }
 
-  /** Opens a session if necessary. Concurrent callers share one opening. */
+  /**
+   * Returns the current session, opening one if necessary. Concurrent callers share one request.
+   */
   opened(): Promise<ClientSession> {
     const { ready } = this
     if (ready !== undefined) return Promise.resolve(ready)
@@ -110,12 +129,15 @@ export class CurrentSession {
     return new ClientSession(await this.#open(), this.#nowMs())
   }
 
-  /** Called when the cluster no longer knows the session. */
+  /** Discards `session` if it is the current one. Call this when the cluster no longer knows it. */
   forget(session: ClientSession): void {
     if (this.#session === session) this.#session = undefined
   }
 
-  /** Called when this node may have moved to another cluster, which knows none of its sessions. */
+  /**
+   * Discards the current session and any that is being opened. Call this when the node may have
+   * moved to another cluster, where its sessions are unknown.
+   */
   reset(): void {
     this.#session = undefined
     this.#opening = undefined

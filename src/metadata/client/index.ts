@@ -1,4 +1,4 @@
-/** Executes commands and reads the state, on any member. */
+/** The metadata client, which lets any member execute commands and read the replicated state. */
 export { closeTransactions } from './close-transactions.js'
 export { lostLogError } from './lost-log.js'
 export * from './member-calls.js'

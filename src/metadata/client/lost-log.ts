@@ -1,7 +1,11 @@
 import { DpsError } from '../../base/index.js'
 import type { RunnerStatus } from '../../raft/index.js'
 
-/** A log that was reset has the first configuration of its cluster, in which the founder is alone. */
+/**
+ * Checks whether the cluster may have other members. The configuration alone can't rule that out,
+ * because a log that was reset reverts to the cluster's initial configuration, which contains only
+ * the founder.
+ */
 function mayHaveOthers({ id, leader, lastIndex, configuration }: RunnerStatus): boolean {
   const { voters, learners } = configuration
   return (
@@ -10,8 +14,9 @@ function mayHaveOthers({ id, leader, lastIndex, configuration }: RunnerStatus): 
 }
 
 /**
- * Returns the error of a node that has no other member, and may have lost the end of its log. No leader will ever confirm
- * that log, so a person must accept the loss. Undefined for any other node.
+ * Returns the error to report if this node is the only member and may have lost the end of its log,
+ * or undefined otherwise. No leader can ever repair such a log, so the user has to accept the loss
+ * explicitly.
  */
 export function lostLogError(status: RunnerStatus, hasOthers?: boolean): DpsError | undefined {
   if (!status.healing || (hasOthers ?? mayHaveOthers(status))) return undefined

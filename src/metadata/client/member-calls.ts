@@ -1,4 +1,7 @@
-/** Sends requests to other members, and those of a node that wants to join. Raft's own messages use another protocol. */
+/**
+ * Sends requests to the members of a cluster, from other members and from nodes that want to join.
+ * Raft messages use a separate protocol.
+ */
 import type { AbortOptions } from '../../base/index.js'
 import type { NodeId } from '../../raft/index.js'
 import {
@@ -14,26 +17,30 @@ import {
   type Standing,
 } from '../members/index.js'
 
-/** Methods of the protocol `/dps/cluster`. */
+/** Method names of the `/dps/cluster` protocol. */
 export const CLUSTER_METHOD = {
   join: 'join',
   probe: 'probe',
   standing: 'standing',
-  /** Answered by `NodeReports`. */
+  /** Exchanges disk space reports between members. Handled by `NodeReports`. */
   report: 'report',
-  /** Answered by `PageCalls`. */
+  /** Requests pages of the metadata history. Handled by `PageCalls`. */
   pages: 'pages',
-  /** Answered by `Drills`. */
+  /** Starts a failure drill on a member. Handled by `Drills`. */
   drill: 'drill',
-  /** Answered by `DeviceContacts`. */
+  /** Asks a member for its last contact with each device. Handled by `DeviceContacts`. */
   devices: 'devices',
-  /** Answered by `MemberKeys`. */
+  /** Requests a key of the encrypted history. Handled by `MemberKeys`. */
   historyKey: 'historyKey',
 } as const
 
-/** The network functions that a cluster needs. */
+/** The network operations that the cluster depends on. */
 export interface ClusterNetwork {
-  /** Sends a request on `/dps/cluster` and returns the answer. @throws as `CallClient.call` */
+  /**
+   * Sends a request on `/dps/cluster` and returns the response.
+   *
+   * @throws the same errors as `CallClient.call`
+   */
   call(
     peerId: string,
     method: string,
@@ -42,13 +49,15 @@ export interface ClusterNetwork {
   ): Promise<Uint8Array>
   /** Replaces the known addresses of a peer. */
   learn(peerId: string, addrs: readonly string[]): Promise<void>
-  /** The addresses of this node for other peers: multiaddrs without the peer id. */
+  /**
+   * Returns the addresses at which peers can reach this node, as multiaddrs without the peer id.
+   */
   addrs(): readonly string[]
-  /** The MAC addresses of this machine. */
+  /** Returns the MAC addresses of this machine. */
   macs?(): readonly string[]
 }
 
-/** A request on `/dps/cluster`, as its handler receives it. `peer` is the caller's peer id. */
+/** An incoming request on `/dps/cluster`. `peer` is the peer id of the caller. */
 export interface ClusterCall {
   peer: string
   payload: Uint8Array
@@ -56,7 +65,7 @@ export interface ClusterCall {
 }
 
 const CALL_TIMEOUT_MS = 2_000
-/** Long enough for an election before the joining node is admitted. */
+/** Timeout of a join request. It allows for a leader election before the node is admitted. */
 const JOIN_TIMEOUT_MS = 20_000
 
 /** Sends requests on `/dps/cluster`. Every method throws the errors of `CallClient.call`. */
@@ -67,7 +76,7 @@ export class MemberClient {
     this.#network = network
   }
 
-  /** Asks a member for the state of its replica. */
+  /** Asks a member for the status of its replica, such as its role, term and log position. */
   async probe(
     peerId: string,
     clusterId: string,
@@ -78,7 +87,7 @@ export class MemberClient {
     return decodeProbe(await this.#call(peerId, CLUSTER_METHOD.probe, payload, timeoutMs, signal))
   }
 
-  /** Asks another node whether this node is still a member. */
+  /** Asks another node whether this node is still a member of the cluster. */
   async standing(
     peerId: string,
     self: { clusterId: string; nodeId: NodeId },

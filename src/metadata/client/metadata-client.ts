@@ -1,4 +1,25 @@
-/** Executes commands and reads for a node, wherever the cluster's leader is. */
+/**
+ * The metadata client: executes commands and reads the replicated state on behalf of this node,
+ * regardless of which member is the leader.
+ *
+ * A command is proposed to the local Raft runner if this node is the leader, and is forwarded to
+ * the leader otherwise. Leader changes and lost responses are normal, so failed attempts are
+ * retried with backoff until a deadline. Retrying is safe because every command carries a session
+ * id and a sequence number, and the state machine stores the response under that pair: a duplicate
+ * gets the stored response and is not applied again. If the session has expired, the command is
+ * resent in a new session only when no earlier attempt can have been applied. A command is never
+ * resent to a different cluster.
+ *
+ * Reads are always served from the local replica. By default they are linearizable, because they
+ * first wait for Raft's read barrier. Callers can choose weaker guarantees through
+ * {@link ReadOptions}. The fallback to stale data is never used while the replica is still empty,
+ * since that would show a drive without files.
+ *
+ * The client outlives its replica, which is replaced when the node changes clusters or repairs its
+ * state. Other modules can therefore keep one client, and their listeners, for as long as the node
+ * runs. When there has been no leader for longer than an election takes, calls fail early with an
+ * explanation instead of running into their timeout.
+ */
 import {
   type AbortOptions,
   backoffMs,
@@ -70,91 +91,136 @@ export interface MetadataClientComponents {
   timers: Timers
   random: Random
   log: Log
-  /** The feature level of the cluster. @default the level of this program */
+  /**
+   * Returns the feature level of the cluster.
+   *
+   * @default the level of this program
+   */
   level?(): number
-  /** Returns the facts for the errors of a cluster without a leader. */
+  /** Returns the details that error messages include while the cluster has no leader. */
   quorumLoss?(): QuorumLoss
 }
 
 export interface MetadataClientInit {
-  /** Milliseconds until DEADLINE_EXCEEDED, including all retries. @default 30_000 */
+  /**
+   * Overall timeout of a call in milliseconds, including all retries.
+   *
+   * @default 30_000
+   */
   timeoutMs?: number
-  /** Milliseconds until a forwarded proposal without an answer is sent again. @default 5_000 */
+  /**
+   * Time to wait for the response to a forwarded proposal before resending it, in milliseconds.
+   *
+   * @default 5_000
+   */
   attemptTimeoutMs?: number
-  /** Milliseconds without a leader until commands fail. Elections take less. @default 10_000 */
+  /**
+   * How long the cluster may be without a leader before commands fail, in milliseconds. It is
+   * longer than an election takes.
+   *
+   * @default 10_000
+   */
   leaderlessMs?: number
-  /** Milliseconds without a leader until reads with `onStale` use the local state. @default 3_000 */
+  /**
+   * How long the cluster may be without a leader before reads with `onStale` fall back to the local
+   * state, in milliseconds.
+   *
+   * @default 3_000
+   */
   staleAfterMs?: number
 }
 
 export interface ExecuteOptions extends AbortOptions, RequestIds, CallerOptions {
   timeoutMs?: number
-  /** The cluster for which the command is meant. @default the cluster of this node at the time of the call */
+  /**
+   * Id of the cluster that the command is intended for.
+   *
+   * @default the cluster of this node at the time of the call
+   */
   clusterId?: string
   /**
-   * Returns the user or program for which the command runs. Called only for audited commands. @default the node itself
+   * Returns the user or program on whose behalf the command runs. It is called only for audited
+   * commands.
+   *
+   * @default the node itself
    */
   actor?(): Actor
   /**
-   * True if the caller then waits for the change on this node ({@link ReadOptions.index}). The leader then sends its
-   * commit index at once.
+   * Set this if the caller will then wait for the change to be applied on this node (see
+   * {@link ReadOptions.index}). It makes the leader send its commit index immediately.
    */
   isReadBack?: boolean
 }
 
 export interface ReadOptions extends AbortOptions {
-  /** Reads the local state, even if it is far behind. @default false */
+  /**
+   * Reads the local state without contacting the leader, even if that state is far behind.
+   *
+   * @default false
+   */
   stale?: boolean
-  /** Reads the local state as soon as it includes the committed entry with this log index. Needs no quorum. */
+  /**
+   * Reads the local state as soon as the committed entry with this log index has been applied to
+   * it. This does not require a quorum.
+   */
   index?: number
   /**
-   * Allows a stale read: without a quorum, the read returns the local state instead of failing, and calls this first. If this
-   * throws, the read fails with that error. Never set it for a read on which a change, a lock or a deletion depends.
+   * Opts in to a stale read when there is no quorum: instead of failing, the read calls this
+   * function and returns the local state. If the function throws, the read fails with that error.
+   * Never set it for a read that a change, a lock or a deletion depends on.
    */
   onStale?: (() => void) | undefined
   timeoutMs?: number
 }
 
-/** The status as this node knows it, without asking other members. */
+/** Status of the local replica, as known without contacting other members. */
 export interface MetadataStatus {
   clusterId: string
   nodeId: NodeId
-  /** Undefined if no leader is known. */
+  /** Raft id of the current leader, or undefined if no leader is known. */
   leader: NodeId | undefined
   leading: boolean
   term: number
   appliedIndex: number
 }
 
-/** Errors after which another attempt, perhaps at another member, may succeed. */
+/** Codes of transient errors. A retry, possibly on another member, may succeed. */
 const RETRIED: ReadonlySet<string> = new Set([
   'UNAVAILABLE',
   'DEADLINE_EXCEEDED',
   'RESOURCE_EXHAUSTED',
 ])
 
-/** The first wait before a retry. It doubles up to `BACKOFF_MS_MAX`, and a change of leader ends it early. */
+/**
+ * Initial delay before a retry. It doubles up to `BACKOFF_MS_MAX`, and a leader change cuts it
+ * short.
+ */
 const BACKOFF_MS = 10
 const BACKOFF_MS_MAX = 1_000
-/** Interval at which a waiting read with `onStale` checks whether the quorum is gone. */
+/** Interval at which a pending read with `onStale` checks whether the quorum has been lost. */
 const STALE_CHECK_MS = 250
 
 const NO_LEADER = 'the cluster has no leader: too few of its nodes are online'
 const SEE_STATUS = 'see which members are offline: dps-node cluster status'
 
-/** For parts that only read the replicated state. */
+/** The subset of the metadata client for components that only read the replicated state. */
 export type StateReader = Pick<MetadataClient, 'read'>
-/** For parts that read and change it. */
+/** The subset of the metadata client for components that read and change the replicated state. */
 export type StateClient = Pick<MetadataClient, 'execute' | 'read'>
 
 /**
- * Applies each command once, however often it is sent: it has a number in this node's session, and the state
- * stores the answer (Raft dissertation, section 6.3).
+ * Executes commands and reads the replicated state from any member. A command is applied at most
+ * once, however often it is resent, because it has a sequence number in this node's session and the
+ * state stores its response (Raft dissertation, section 6.3).
  *
- * Failure semantics of `execute`. An error thrown by the command's handler is passed on, and nothing was
- * changed. After UNAVAILABLE or DEADLINE_EXCEEDED it is unknown whether the command was or will be applied.
- * ABORTED, unless a handler threw it, means that this node moved to another cluster meanwhile, and the
- * command is not sent there. Every other error guarantees that no attempt was applied.
+ * Errors of `execute` have these meanings:
+ *
+ * - An error thrown by the command's handler is passed through, and nothing was changed.
+ * - After UNAVAILABLE or DEADLINE_EXCEEDED, it is unknown whether the command was or will be
+ *   applied.
+ * - ABORTED, unless a handler threw it, means that this node has moved to another cluster in the
+ *   meantime. The command is not sent to that cluster.
+ * - Any other error guarantees that no attempt was applied.
  */
 export class MetadataClient implements Part, ProposalReceiver {
   readonly serviceId = 'metadata-client'
@@ -166,12 +232,15 @@ export class MetadataClient implements Part, ProposalReceiver {
   #unhook: () => void = () => {}
   #leader: NodeId | undefined
   #leading = false
-  /** Monotonic time at which the leader was lost. Undefined while there is one. */
+  /** Monotonic time at which the leader was lost, or undefined while there is a leader. */
   #leaderlessMs: number | undefined
-  /** True from a read that a known leader did not confirm in time, until one is confirmed or the leader changes. */
+  /**
+   * True once the known leader has failed to confirm a read in time. It is cleared when a read is
+   * confirmed or the leader changes.
+   */
   #isUnconfirmed = false
   readonly #session: CurrentSession
-  /** Forwarded proposals, with the leader to which each was sent. */
+  /** Forwarded proposals that are in flight, each with the leader it was sent to. */
   readonly #forwarded = new Set<{ to: NodeId; abort: AbortController }>()
   #stopped = false
 
@@ -190,23 +259,28 @@ export class MetadataClient implements Part, ProposalReceiver {
     )
   }
 
+  /** Starts the client. Calls can succeed once {@link replaceReplica} has attached a replica. */
   async start(): Promise<void> {
     this.#stopped = false
   }
 
-  /** Running calls fail at their next retry. */
+  /** Stops the client and detaches its replica. Calls in flight fail at their next retry. */
   async stop(): Promise<void> {
     this.#stopped = true
     this.replaceReplica(undefined)
   }
 
-  /** Switches to another replica, of the same or another cluster. It must be started already. */
+  /**
+   * Switches to another replica, which may belong to a different cluster and must already be
+   * started. Passing undefined detaches the current replica.
+   */
   replaceReplica(replica: ClientReplica | undefined): void {
     this.#unhook()
     this.#replica = replica
-    // Another cluster doesn't know the session. In the same cluster a new session costs only one command.
+    // A different cluster would not know the session, and in the same cluster a new session costs
+    // only one command.
     this.#session.reset()
-    // The new replica gets the full time to find a leader.
+    // Restart the timer, so that the new replica gets the full time to find a leader.
     this.#leaderlessMs = undefined
     const offChange = replica?.runner.onChange(() => this.#onChange())
     const offApplied = replica?.machine.onApplied((keys, state) =>
@@ -237,19 +311,28 @@ export class MetadataClient implements Part, ProposalReceiver {
   }
 
   /**
-   * The listener runs when the leader, role, configuration or replica changes. @returns removes the listener
+   * Registers a listener that is called when the leader, role, configuration or replica changes.
+   *
+   * @returns a function that removes the listener
    */
   onChange(listener: () => void): () => void {
     this.#changeListeners.add(listener)
     return () => this.#changeListeners.delete(listener)
   }
 
-  /** Follows the commands that are applied on this node. See {@link AppliedListeners.add}. */
+  /**
+   * Registers a listener for the commands that are applied on this node. See
+   * {@link AppliedListeners.add}.
+   */
   onApplied(listener: AppliedListener, prefixes?: readonly KeyText[]): () => void {
     return this.#appliedListeners.add(listener, prefixes)
   }
 
-  /** @throws UNAVAILABLE while this node has no replica */
+  /**
+   * Returns the status of the local replica without contacting other members.
+   *
+   * @throws UNAVAILABLE while this node has no replica
+   */
   status(): MetadataStatus {
     const { clusterId, runner, machine } = this.#here()
     const { term } = runner.status()
@@ -270,7 +353,12 @@ export class MetadataClient implements Part, ProposalReceiver {
     return this.#replica
   }
 
-  /** Applies a command once. The class comment describes its errors. @throws also the signal's reason */
+  /**
+   * Executes a command at most once and returns its result. See the class comment for what each
+   * error means.
+   *
+   * @throws the signal's abort reason, in addition to the errors described there
+   */
   async execute<C extends Command>(
     command: C,
     options: ExecuteOptions = {},
@@ -280,8 +368,8 @@ export class MetadataClient implements Part, ProposalReceiver {
     if (requiredLevel(encoded) > FIRST_LEVEL) encoded = await this.#encodeForAll(command, options)
     const deadline = this.#deadline(options)
     try {
-      // One function instead of several, because each additional promise costs memory in thousands of waiting
-      // calls.
+      // This loop is deliberately not split into several functions, because every additional
+      // promise costs memory when thousands of calls are waiting.
       for (;;) {
         const session = this.#session.ready ?? (await this.#openSession(deadline))
         const taken = this.#take(session, deadline)
@@ -291,7 +379,7 @@ export class MetadataClient implements Part, ProposalReceiver {
           sent.clusterId = clusterId
           sent.ids = options
           sent.caller = options.caller && encodeCaller(options.caller)
-          // The peer id is entered by the leader.
+          // The leader fills in the peer id.
           if (isAudited(command.type))
             sent.proposer = { ...(options.actor?.() ?? NO_ACTOR), peerId: '' }
           sent.isReadBack = options.isReadBack ?? false
@@ -308,15 +396,17 @@ export class MetadataClient implements Part, ProposalReceiver {
             if (outcome.status === 'done') {
               return decodeResult(command.type, outcome.result) as ResultOf<C['type']>
             }
-            // Numbers are used twice if this process was resumed from a snapshot of its machine.
+            // A sequence number can be reused if this process was resumed from a virtual machine
+            // snapshot.
             if (outcome.status === 'unknownSession' || outcome.status === 'forgotten') {
               this.#session.forget(session)
               if (sent.uncertain) throw unknown('its session has expired')
-              // The command was certainly not applied, so it can be sent again in a new session.
+              // The command was definitely not applied, so it is safe to resend it in a new
+              // session.
               break
             }
             if (outcome.status !== 'tooManyOpen') throw failureOf(outcome)
-            // The session accepts more commands as soon as its oldest ones are answered.
+            // The session accepts more commands as soon as its oldest ones have completed.
             await deadline.race(this.#pause(attempt))
           }
         } finally {
@@ -328,10 +418,14 @@ export class MetadataClient implements Part, ProposalReceiver {
     }
   }
 
-  /** @throws FAILED_PRECONDITION if some members are too old for the command */
+  /**
+   * Encodes a command in a version that all members understand.
+   *
+   * @throws FAILED_PRECONDITION if some members are too old for the command
+   */
   async #encodeForAll(command: Command, options: ExecuteOptions): Promise<WireCommand> {
     const { level = programLevel } = this.#components
-    // The state of this node may be behind, above all when it has just joined the cluster.
+    // The local state may be behind, especially if this node has just joined the cluster.
     if (level() < programLevel()) await this.read(options)
     return encodeCommand(command, level())
   }
@@ -356,7 +450,8 @@ export class MetadataClient implements Part, ProposalReceiver {
         return await deadline.race(this.#session.opened())
       } catch (error) {
         deadline.check()
-        // Opening a session has its own timeout, which may end earlier: another call may have started it.
+        // Opening a session has its own timeout, which can expire before this call's deadline
+        // because another call may have started it.
         if (!this.#isRetried(error)) throw error
         this.#checkLed(error)
       }
@@ -366,7 +461,7 @@ export class MetadataClient implements Part, ProposalReceiver {
   #take(session: ClientSession, deadline: Deadline): number | Promise<number> {
     const taken = session.take()
     if (typeof taken === 'number') return taken
-    // If the deadline passes first, release the sequence number.
+    // If the deadline expires first, release the sequence number as soon as it is allocated.
     return deadline.race(taken, () => void taken.then((seq) => session.answered(seq)))
   }
 
@@ -385,7 +480,10 @@ export class MetadataClient implements Part, ProposalReceiver {
     }
   }
 
-  /** Repeats a failed attempt until there is an outcome or a retry can't help. */
+  /**
+   * Retries a failed attempt until it produces an outcome or fails with an error that a retry can't
+   * fix.
+   */
   async #retry(failed: unknown, sent: PendingCommand, deadline: Deadline): Promise<Answer> {
     let last = failed
     for (let attempt = 0; ; attempt++) {
@@ -407,8 +505,8 @@ export class MetadataClient implements Part, ProposalReceiver {
   }
 
   /**
-   * Sends the command once. Not an async function, which saves a promise on the successful path. Errors still
-   * reject.
+   * Makes one attempt to send the command. It is not an async function, which saves a promise on
+   * the success path, but it still reports errors by rejecting.
    */
   #attempt(sent: PendingCommand, deadline: Deadline): Promise<Answer> {
     sent.proposed = false
@@ -453,7 +551,10 @@ export class MetadataClient implements Part, ProposalReceiver {
     }
   }
 
-  /** Adds the cluster's time. The state machine keeps the state's time from going back. */
+  /**
+   * Encodes a proposal as a log entry, stamped with the cluster time. The state machine ensures
+   * that the time in the state never goes backwards.
+   */
   #entryOf(proposal: Proposal | Uint8Array): Uint8Array {
     const { clock } = this.#components
     const nowMs = Math.max(0, Math.floor(clock.now()))
@@ -470,12 +571,15 @@ export class MetadataClient implements Part, ProposalReceiver {
   }
 
   /**
-   * @throws UNAVAILABLE if there has been no leader for so long that waiting is pointless, RESOURCE_EXHAUSTED
-   * if this node's disk is full, and {@link lostLogError}
+   * Throws if there is no point in waiting any longer for a leader.
+   *
+   * @throws UNAVAILABLE if there has been no leader for too long
+   * @throws RESOURCE_EXHAUSTED if this node's disk is full
+   * @throws the error from {@link lostLogError} if the only member has lost part of its log
    */
   #checkLed(cause: unknown, { uncertain = false } = {}): void {
     const failure = this.#replica?.runner.failure
-    // Waiting doesn't help, but the user can free disk space.
+    // Waiting won't help here, so fail now and let the user free up disk space.
     if (failure?.code === 'RESOURCE_EXHAUSTED' && !uncertain) throw failure
     const lostLog = this.#replica && lostLogError(this.#replica.runner.status())
     if (lostLog !== undefined) throw lostLog
@@ -488,7 +592,7 @@ export class MetadataClient implements Part, ProposalReceiver {
     throw new DpsError('UNAVAILABLE', message, { cause, hint })
   }
 
-  /** Waits before a retry. A change of leader ends the wait early. */
+  /** Waits for the backoff delay before a retry. A leader change cuts the wait short. */
   #pause(attempt: number): Promise<void> {
     const { timers, random } = this.#components
     const waitMs = backoffMs(attempt, BACKOFF_MS, BACKOFF_MS_MAX, random)
@@ -504,10 +608,12 @@ export class MetadataClient implements Part, ProposalReceiver {
   }
 
   /**
-   * Handles a proposal that another member forwarded to this one.
+   * Handles a proposal that another member has forwarded to this node, and returns the encoded
+   * outcome.
    *
-   * @throws UNAVAILABLE if this node is not the leader, or not the member to which the proposal was
-   * addressed; INVALID_ARGUMENT or UNIMPLEMENTED if the proposal must not enter the log
+   * @throws UNAVAILABLE if this node is not the leader, or is not the member that the proposal was
+   *   addressed to
+   * @throws INVALID_ARGUMENT or UNIMPLEMENTED if the proposal must not be appended to the log
    */
   async receiveProposal(
     { clusterId, to, from, waiting }: ProposeRoute,
@@ -522,7 +628,8 @@ export class MetadataClient implements Part, ProposalReceiver {
       )
     }
     const decoded = decodeProposal(proposal)
-    // In the log, a command or a level that this program doesn't know would stop every replica.
+    // Reject a command or feature level that this program doesn't know, because once in the log it
+    // would stop every replica.
     const { type } = handlerOf(decoded)
     if (decoded.tag === raiseLevel.tag) checkKnownLevel(raiseLevel.decode(decoded.body).level)
     const hasProposer = isAudited(type) || decoded.proposer !== undefined
@@ -537,10 +644,11 @@ export class MetadataClient implements Part, ProposalReceiver {
   }
 
   /**
-   * Returns the state with every change that any member acknowledged before this call. See {@link ReadOptions} for
-   * the exceptions.
+   * Returns a linearizable view of the state: it includes every change that any member acknowledged
+   * before this call. See {@link ReadOptions} for weaker guarantees.
    *
-   * @throws UNAVAILABLE or DEADLINE_EXCEEDED while no majority answers; the signal's reason
+   * @throws UNAVAILABLE or DEADLINE_EXCEEDED while no quorum responds
+   * @throws the signal's abort reason
    */
   async read(options: ReadOptions = {}): Promise<View> {
     const { onStale } = options
@@ -600,12 +708,18 @@ export class MetadataClient implements Part, ProposalReceiver {
     return machine
   }
 
-  /** False while a new or repaired replica waits for its first entries. It would show a drive without files. */
+  /**
+   * Checks whether the replica has applied any entries. A new or repaired replica that is still
+   * waiting for its first entries would show an empty drive.
+   */
   #hasState(): boolean {
     return (this.#replica?.machine.appliedIndex ?? 0) > 0
   }
 
-  /** Whether waiting for a quorum is pointless, and the local state can answer instead. */
+  /**
+   * Checks whether a read should stop waiting for a quorum and be served from the local state
+   * instead.
+   */
   #isCutOff(): boolean {
     if (this.#leaderlessMs === undefined) return this.#isUnconfirmed && this.#hasState()
     const forMs = this.#components.clock.monotonicMs() - this.#leaderlessMs
@@ -613,9 +727,10 @@ export class MetadataClient implements Part, ProposalReceiver {
   }
 
   /**
-   * Ends the deadline of a read as soon as the quorum is gone. A leader that is only slow gets more time than an election.
+   * Expires the deadline of a read as soon as the quorum is lost. A leader that is merely slow is
+   * given more time than an election takes.
    *
-   * @returns ends the watch
+   * @returns a function that stops watching
    */
   #watchQuorum(deadline: Deadline): () => void {
     const { clock, timers } = this.#components
@@ -635,7 +750,7 @@ interface Answer {
   result: Uint8Array
 }
 
-/** Whether this node is the leader. Without a replica it can't be. */
+/** Checks whether this node is the leader. Returns false if it has no replica. */
 export function isLeading(metadata: Pick<MetadataClient, 'status'>): boolean {
   try {
     return metadata.status().leading
@@ -644,7 +759,10 @@ export function isLeading(metadata: Pick<MetadataClient, 'status'>): boolean {
   }
 }
 
-/** With millions of files, a new member waits minutes for its snapshot. */
+/**
+ * Returns the error for a read on a new member that is still waiting for its snapshot, which takes
+ * minutes on a drive with millions of files.
+ */
 function stillReceiving(cause: unknown): DpsError {
   return new DpsError(
     toDpsError(cause).code,

@@ -1,24 +1,31 @@
-/** The words with which errors, warnings and alerts explain that a cluster has no quorum. */
+/** Shared wording for the errors, warnings and alerts about a cluster that has lost its quorum. */
 import { HOUR_MS } from '../../base/index.js'
 
-/** What a node knows while it has no quorum. */
+/** Details about a loss of quorum, as seen by this node. */
 export interface QuorumLoss {
-  /** The names of the voters that it is not connected to. */
+  /** Names of the voters that this node is not connected to. */
   absent: readonly string[]
-  /** Milliseconds for which it still lets users and tokens read. Its owner can always read. */
+  /**
+   * Time left, in milliseconds, during which this node still serves reads to users and tokens. The
+   * node's owner can always read.
+   */
   readersLeftMs: number
-  /** True if the cluster was recovered without this node, so that no quorum will return. */
+  /**
+   * True if the cluster was recovered without this node, which means that its quorum will never
+   * return.
+   */
   isSuperseded?: boolean
 }
 
-/** The way back for a node whose cluster was recovered without it. */
+/** Hint that explains how a node can rejoin after its cluster was recovered without it. */
 export const SUPERSEDED_HINT =
   'get an invitation from the machine that has the drive now, and bring the newer files of this node along: dps-node cluster join TOKEN --import-under /from-old-server'
 
 /**
- * Adds to a headline which machines are off and who can still read, and gives the ways out.
+ * Builds the message and hint for a loss of quorum. The message extends `headline` with which
+ * machines are offline and who can still read, and the hint explains how to recover.
  *
- * @param loss undefined if these facts are not known
+ * @param loss details about the loss, or undefined if they are unknown
  */
 export function explainNoQuorum(
   headline: string,

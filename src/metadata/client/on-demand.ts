@@ -14,18 +14,20 @@ export type Metadata = Pick<
   'execute' | 'read' | 'status' | 'onChange' | 'onApplied'
 >
 
-/** Opens and describes the cluster in which the commands run. */
+/**
+ * The cluster operations that {@link MetadataOnDemand} needs to open the replica and list members.
+ */
 export interface ClusterOnDemand {
   open(): Promise<void>
-  /** The other members. Without a network this node can't ask any of them. */
+  /** Returns the peer ids of the other members, which this node can't reach without a network. */
   others(): readonly string[]
 }
 
 /**
- * A metadata client that opens the replica on the first use. Most commands that work on a data directory without a
- * running node don't need the metadata.
+ * A metadata client that opens the replica on first use. Most CLI commands that work on a data
+ * directory without a running node never need the metadata.
  *
- * If the cluster has other members, `execute` and linearizable reads throw UNAVAILABLE at once.
+ * If the cluster has other members, `execute` and linearizable reads immediately throw UNAVAILABLE.
  */
 export class MetadataOnDemand implements Metadata {
   readonly #metadata: Metadata
@@ -36,6 +38,11 @@ export class MetadataOnDemand implements Metadata {
     this.#cluster = cluster
   }
 
+  /**
+   * Opens the replica if necessary and executes a command.
+   *
+   * @throws UNAVAILABLE if the cluster has other members
+   */
   async execute<C extends Command>(
     command: C,
     options?: ExecuteOptions,
@@ -45,6 +52,11 @@ export class MetadataOnDemand implements Metadata {
     return this.#metadata.execute(command, options)
   }
 
+  /**
+   * Opens the replica if necessary and returns a view of the state.
+   *
+   * @throws UNAVAILABLE if the cluster has other members, unless the options allow a stale read
+   */
   async read(options?: ReadOptions): Promise<View> {
     await this.#cluster.open()
     const { onStale, ...rest } = options ?? {}
@@ -59,19 +71,32 @@ export class MetadataOnDemand implements Metadata {
     return this.#metadata.read(rest)
   }
 
+  /**
+   * Returns the status of the local replica, without opening it.
+   *
+   * @throws UNAVAILABLE if the replica is not open
+   */
   status(): MetadataStatus {
     return this.#metadata.status()
   }
 
+  /**
+   * Registers a listener for changes of leader, role, configuration or replica, and returns a
+   * function that removes it.
+   */
   onChange(listener: () => void): () => void {
     return this.#metadata.onChange(listener)
   }
 
+  /** Registers a listener for applied commands, and returns a function that removes it. */
   onApplied(listener: AppliedListener, prefixes?: readonly string[]): () => void {
     return this.#metadata.onApplied(listener, prefixes)
   }
 
-  /** Fails at once instead of waiting for members that can't be reached. */
+  /**
+   * Throws UNAVAILABLE if the cluster has other members, so that the call fails fast instead of
+   * waiting for members that it can't reach.
+   */
   #checkAlone(): void {
     const members = this.#cluster.others().length + 1
     if (members === 1) return

@@ -1,6 +1,6 @@
 /**
- * Forwards proposals between members on `/dps/cluster`. Other methods of the cluster use the same
- * protocol.
+ * Client and server of the `/dps/cluster` protocol, over which members forward proposals to the
+ * leader. The other requests between members share this protocol.
  */
 
 import { type AbortOptions, DpsError, type Part, protocolId, toDpsError } from '../../base/index.js'
@@ -21,16 +21,18 @@ import { decodeProposeRequest, encodeProposeRequest, type ProposeTarget } from '
 const CLUSTER_PROTOCOL = protocolId('cluster')
 const PROPOSE_METHOD = 'propose'
 
-/** A command of at most 1 MiB and its envelope. */
+/** Maximum size, in bytes, of a request body: a command of up to 1 MiB plus its envelope. */
 const CLUSTER_BODY_BYTES_MAX: number = 2 ** 20 + 2 ** 16
 
-/** Forwards proposals to the leader: with libp2p in a node, simulated in tests. */
+/**
+ * Transport that forwards proposals to the leader. A real node uses libp2p, and tests simulate it.
+ */
 export interface Peers {
   /**
-   * Sends an encoded `Proposal` to a member. Resolves to the encoded `Outcome`.
+   * Sends an encoded `Proposal` to a member and resolves to the encoded `Outcome`. After any
+   * failure, the proposal may still be applied.
    *
-   * @throws UNAVAILABLE, for example if the member is not the leader. After any failure the proposal may
-   * still be applied
+   * @throws UNAVAILABLE, for example if the member is not the leader
    */
   propose(
     target: ProposeTarget & { to: NodeId },
@@ -40,11 +42,11 @@ export interface Peers {
 }
 
 export interface ProposeRoute extends ProposeTarget {
-  /** The peer id that the connection has proved. */
+  /** Peer id of the sender, as authenticated by the connection. */
   from: string
 }
 
-/** Receives the proposals on the server side. Implemented by the metadata client. */
+/** Handles forwarded proposals on the server side. The metadata client implements it. */
 export interface ProposalReceiver {
   receiveProposal(
     route: ProposeRoute,
@@ -54,12 +56,13 @@ export interface ProposalReceiver {
 }
 
 /**
- * The client side. Its errors are those of `CallClient`. A member that doesn't serve the protocol yet is
- * still starting, and counts as UNAVAILABLE.
+ * The client side of `/dps/cluster`. It throws the same errors as `CallClient`, except that a
+ * member that doesn't serve the protocol yet is reported as UNAVAILABLE, because it is still
+ * starting.
  */
 export class ClusterClient implements Part, Peers {
   readonly serviceId = 'cluster-client'
-  /** For the other methods of the protocol. */
+  /** The underlying call client, through which the protocol's other methods are called. */
   readonly calls: CallClient
 
   constructor({ streams, ...components }: CallComponents) {
@@ -68,20 +71,23 @@ export class ClusterClient implements Part, Peers {
       {
         protocol: CLUSTER_PROTOCOL,
         maxBodyBytes: CLUSTER_BODY_BYTES_MAX,
-        // High, because a follower forwards the commands of all its clients.
+        // The limit is high because a follower forwards the commands of all its clients.
         maxInFlightPerPeer: 1024,
       },
     )
   }
 
+  /** Starts the underlying call client. */
   start(): Promise<void> {
     return this.calls.start()
   }
 
+  /** Stops the underlying call client. */
   stop(): Promise<void> {
     return this.calls.stop()
   }
 
+  /** Forwards an encoded proposal to the target member and returns the encoded outcome. */
   async propose(
     target: ProposeTarget,
     proposal: Uint8Array,
@@ -109,13 +115,13 @@ function startingIsUnavailable(streams: StreamOpener): StreamOpener {
 }
 
 export interface ClusterServerInit {
-  /** The handlers of the other methods. */
+  /** Handlers for all methods other than `propose`, by method name. */
   handlers: Record<string, CallHandler>
-  /** Checks the peer and the method of a request. Throws to refuse it. */
+  /** Authorizes a request based on its peer and method, and throws to reject it. */
   admit(head: IncomingCall): void
 }
 
-/** The server side. `admit` decides which peers may propose. */
+/** The server side of `/dps/cluster`. The `admit` callback decides which peers may call it. */
 export class ClusterServer implements Part {
   readonly serviceId = 'cluster-server'
   readonly #receiver: ProposalReceiver
@@ -135,10 +141,12 @@ export class ClusterServer implements Part {
     })
   }
 
+  /** Starts serving requests on `/dps/cluster`. */
   start(): Promise<void> {
     return this.#calls.start()
   }
 
+  /** Stops serving requests on `/dps/cluster`. */
   stop(): Promise<void> {
     return this.#calls.stop()
   }

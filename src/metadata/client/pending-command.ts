@@ -1,4 +1,4 @@
-/** A command that is being sent to the leader, and what each kind of failure means for it. */
+/** Tracks a command while it is being sent to the leader, and classifies the ways it can fail. */
 
 import { DpsError, toDpsError } from '../../base/index.js'
 import type { RequestIds } from '../../observability/index.js'
@@ -6,7 +6,9 @@ import { NotLeaderError } from '../../raft/index.js'
 import type { WireCommand } from '../commands/index.js'
 import { type Outcome, type Proposal, type Proposer, refusal } from '../machine/index.js'
 
-/** A command with its sequence number and what is known about its attempts. */
+/**
+ * A command in flight, with its sequence number and what is known about the attempts to send it.
+ */
 export class PendingCommand implements Proposal {
   readonly session: number
   readonly seq: number
@@ -16,13 +18,19 @@ export class PendingCommand implements Proposal {
   readonly body: Uint8Array
   caller: Uint8Array | undefined
   proposer: Proposer | undefined
-  /** Undefined means the current cluster of this node. */
+  /**
+   * Id of the cluster that the command is intended for. Undefined means this node's current
+   * cluster.
+   */
   clusterId: string | undefined
-  /** The request for which the command is sent. */
+  /** Ids of the request that caused this command. */
   ids: RequestIds = {}
-  /** See `ExecuteOptions.isReadBack`. */
+  /**
+   * Whether the caller will wait for the change to be applied locally. See
+   * `ExecuteOptions.isReadBack`.
+   */
   isReadBack = false
-  /** Whether the latest attempt reached a replica, either this node's or the leader's. */
+  /** Whether the latest attempt was handed to a replica, either this node's or the leader's. */
   proposed = false
   /** Whether an earlier attempt may have been applied. */
   uncertain = false
@@ -37,18 +45,23 @@ export class PendingCommand implements Proposal {
   }
 }
 
-/** The error that `execute` throws for an outcome other than `done`. */
+/** Returns the error that `execute` throws for an outcome other than `done`. */
 export function failureOf(outcome: Outcome): DpsError {
   if (outcome.status === 'refused') return refusal(outcome)
   return unknown(outcome.status)
 }
 
+/**
+ * Returns the ABORTED error for a command that was intended for a cluster that this node has since
+ * left.
+ */
 export function leftBehind(): DpsError {
   return new DpsError('ABORTED', 'this node is in another cluster now', {
     hint: 'check what this cluster contains before you repeat the command',
   })
 }
 
+/** Returns the UNAVAILABLE error for a command that may or may not have been applied. */
 export function unknown(why: string, cause?: unknown): DpsError {
   return new DpsError('UNAVAILABLE', `it is unknown whether the command was applied: ${why}`, {
     cause,
@@ -56,7 +69,7 @@ export function unknown(why: string, cause?: unknown): DpsError {
   })
 }
 
-/** Errors that a replica returns before it appends anything to its log. */
+/** Codes of the errors that a replica returns before it has appended anything to its log. */
 const REFUSALS: ReadonlySet<string> = new Set([
   'INVALID_ARGUMENT',
   'UNIMPLEMENTED',
@@ -65,7 +78,7 @@ const REFUSALS: ReadonlySet<string> = new Set([
   'RESOURCE_EXHAUSTED',
 ])
 
-/** Whether the attempt that failed with `error` certainly appended nothing to any log. */
+/** Checks whether `error` guarantees that the failed attempt appended nothing to any log. */
 export function isSurelyNot(error: unknown): boolean {
   return error instanceof NotLeaderError || REFUSALS.has(toDpsError(error).code)
 }

@@ -1,8 +1,9 @@
 /**
- * Knows when a quorum last confirmed that this node's replica was up to date, also after a restart.
+ * Tracks when a quorum last confirmed that this node's replica was up to date. The time is
+ * persisted, so it survives a restart.
  *
- * Only a linearizable read proves this. A known leader doesn't: a machine that wakes up still names the leader from
- * before its sleep.
+ * Only a linearizable read counts as a confirmation. Knowing a leader is not enough, because a
+ * machine that wakes from sleep still reports the leader that it knew before.
  */
 import {
   type AbortOptions,
@@ -21,47 +22,65 @@ import type { MetadataClient } from './metadata-client.js'
 
 export interface QuorumContactComponents {
   metadata: Pick<MetadataClient, 'read' | 'onChange'>
-  /** Describes the open replica. `timeMs` is the time of its last command. */
+  /** Describes the open replica, if there is one. `timeMs` is the time of its last command. */
   replica(): { clusterId: string; index: number; timeMs: number } | undefined
   table: Pick<Table, 'get' | 'put'>
-  /** The clock of this machine. */
+  /** This machine's own clock, as opposed to the cluster time. */
   clock: Clock
   timers: Timers
   log: Log
 }
 
-/** At `atMs`, the cluster had committed no entry after `index`. */
+/** Records that, as of `atMs`, the cluster had committed no entry after `index`. */
 interface Confirmation {
   clusterId: string
   index: number
-  /** Milliseconds since the epoch. */
+  /** Time of the confirmation, in milliseconds since the Unix epoch. */
   atMs: number
-  /** The age that it had reached when it was saved. A clock that is set back can't make it younger. */
+  /**
+   * Age of the confirmation when it was saved, in milliseconds. It keeps the confirmation from
+   * looking newer if the clock is turned back.
+   */
   ageMs?: number
 }
 
 const KEY = 'confirmation'
-/** Interval of the confirmations. The time that users see is at most this much too early. */
+/** Interval between confirmations. The time shown to users is at most this much too early. */
 const CONFIRM_MS = 15_000
-/** Interval at which the time is saved, unless the node is idle. After a crash, the saved time is too early. */
+/**
+ * Interval at which the confirmation is saved, unless the node is idle. After a crash, the saved
+ * time is therefore earlier than the real one.
+ */
 const SAVE_MS = 5 * 60_000
 
+/**
+ * Periodically confirms with a quorum that the local replica is up to date, and reports how long
+ * ago that last succeeded.
+ */
 export class QuorumContact implements Part {
   readonly serviceId = 'quorum-contact'
   readonly #components: QuorumContactComponents
   readonly #worker: PacedWorker | undefined
   #latest: Confirmation | undefined
-  /** Monotonic time of `#latest`, or of the start if it was read from the disk. */
+  /**
+   * Monotonic time at which `#latest` was confirmed, or the startup time if it was loaded from
+   * disk.
+   */
   #latestMs = 0
-  /** The age of `#latest` at `#latestMs`. */
+  /** Age of `#latest`, in milliseconds, at the time `#latestMs`. */
   #startAgeMs = 0
   #saved: Confirmation | undefined
   readonly #saves: SaveSchedule
-  /** True if the saved time is from before the start, or from before a loss of the quorum. */
+  /** True if the saved confirmation predates the startup of this node or a loss of quorum. */
   #isSavedOutdated = true
   #unhook = () => {}
 
-  /** @param init.isPassive only reads the saved time, for a command without a running node */
+  /**
+   * Creates the tracker. It does nothing until it is started.
+   *
+   * @param init.isPassive if true, only loads the saved time and never contacts the quorum. This is
+   *   for CLI commands that run without a node
+   */
   constructor(components: QuorumContactComponents, { isPassive = false } = {}) {
     this.#components = components
     this.#saves = new SaveSchedule(components.clock, SAVE_MS)
@@ -72,9 +91,10 @@ export class QuorumContact implements Part {
     })
   }
 
+  /** Loads the saved confirmation and, unless passive, starts the periodic checks. */
   async start(): Promise<void> {
     const { table, clock, metadata } = this.#components
-    // Without the record, the time of the last command is used.
+    // If no confirmation was saved, the time of the last command is used instead.
     this.#saved = await table.get(KEY).then(decode, () => undefined)
     this.#latest = this.#saved
     this.#latestMs = clock.monotonicMs()
@@ -83,6 +103,7 @@ export class QuorumContact implements Part {
     this.#worker?.start()
   }
 
+  /** Stops the periodic checks and saves the latest confirmation with its current age. */
   async stop(): Promise<void> {
     this.#unhook()
     await this.#worker?.stop()
@@ -90,31 +111,41 @@ export class QuorumContact implements Part {
     await this.#save()
   }
 
-  /** The replica has every change that was made before this time, in milliseconds since the epoch. */
+  /**
+   * The time up to which the replica is known to have every change, in milliseconds since the Unix
+   * epoch.
+   */
   get currentAtMs(): number {
     return this.#valid()?.atMs ?? this.#components.replica()?.timeMs ?? 0
   }
 
-  /** Milliseconds since {@link currentAtMs}. Infinite if the clock was set back so far that this is unknown. */
+  /**
+   * Milliseconds elapsed since {@link currentAtMs}, or Infinity if the clock was turned back so far
+   * that the age is unknown.
+   */
   get ageMs(): number {
     const { clock } = this.#components
-    // The monotonic clock stands still while the machine sleeps, and the other one can be set back.
+    // Use both clocks, because the monotonic clock stops while the machine sleeps and the wall
+    // clock can be turned back.
     const wallMs = clock.now() - this.currentAtMs
     if (wallMs < -CLOCK_TOLERANCE_MS) return Number.POSITIVE_INFINITY
     if (this.#valid() === undefined) return Math.max(0, wallMs)
     return Math.max(wallMs, this.#countedAgeMs)
   }
 
-  /** The age without the jumps of the clock since the start. */
+  /**
+   * Age of the latest confirmation in milliseconds, ignoring any wall clock jumps since startup.
+   */
   get #countedAgeMs(): number {
     return this.#startAgeMs + this.#components.clock.monotonicMs() - this.#latestMs
   }
 
   /**
-   * Asks the quorum now. Takes a few seconds at most while there is no leader.
+   * Asks the quorum right now to confirm that the replica is up to date. Without a leader, it gives
+   * up after a few seconds.
    *
-   * @returns whether the replica is up to date
-   * @throws the signal's reason
+   * @returns whether the quorum confirmed it
+   * @throws the signal's abort reason
    */
   async confirm({ signal }: AbortOptions = {}): Promise<boolean> {
     const { metadata, clock, replica } = this.#components
@@ -138,7 +169,10 @@ export class QuorumContact implements Part {
     }
   }
 
-  /** Undefined if the node has changed its cluster, or a crash has lost entries that were applied then. */
+  /**
+   * Returns the latest confirmation, or undefined if it no longer applies because the node has
+   * moved to another cluster or a crash has lost entries that it covered.
+   */
   #valid(): Confirmation | undefined {
     const [latest, replica] = [this.#latest, this.#components.replica()]
     if (latest === undefined || replica === undefined) return latest
@@ -149,7 +183,8 @@ export class QuorumContact implements Part {
 
   async #step(signal: AbortSignal): Promise<number> {
     const isConfirmed = await this.confirm({ signal })
-    // Also after a read that may be stale has given up on a slow leader: only a full read finds out that it answers again.
+    // Once a read with `onStale` has given up on a slow leader, later ones give up immediately.
+    // Only a plain linearizable read can detect that the leader is responding again.
     if (!isConfirmed) void this.#components.metadata.read({ signal }).catch(() => {})
     if (!isConfirmed) this.#noteAge(SAVE_MS)
     const isDue = this.#saves.isDue(this.#latest?.index ?? 0)
@@ -159,7 +194,9 @@ export class QuorumContact implements Part {
     return untilMultipleOf(CONFIRM_MS, this.#components.clock)
   }
 
-  /** Keeps the age that was reached for the next save, if it has grown by more than `stepMs`. */
+  /**
+   * Stores the confirmation's current age for the next save, if it has grown by more than `stepMs`.
+   */
   #noteAge(stepMs: number): void {
     const [latest, ageMs] = [this.#valid(), Math.round(this.#countedAgeMs)]
     if (latest === undefined || ageMs <= (latest.ageMs ?? 0) + stepMs) return

@@ -1,4 +1,4 @@
-/** A new node joins the cluster that its settings name, without a command. */
+/** Lets a new node join a cluster at startup, using the invitation token in its settings. */
 
 import { type DpsError, PacedWorker, type Part, type Table, WorkerPart } from '../../base/index.js'
 import type { WorkerComponents } from '../../observability/index.js'
@@ -7,14 +7,21 @@ import type { Cluster } from './cluster.js'
 
 export interface AutomaticJoinComponents extends WorkerComponents {
   cluster: Pick<Cluster, 'brief' | 'join'>
-  /** The invitations that this node has used. */
+  /** Persistent set of the ids of the invitations that this node has already used. */
   table: Pick<Table, 'get' | 'put'>
 }
 
 const RETRY_MS_MIN = 2_000
-/** Also after a refusal, because an administrator may be correcting its reason. */
+/**
+ * Maximum delay between attempts to join. Even a rejected attempt is retried, because an
+ * administrator may be fixing the cause.
+ */
 const RETRY_MS_MAX = 60_000
 
+/**
+ * Background task that joins the cluster given by the `cluster.join` setting, retrying until it
+ * succeeds.
+ */
 export class AutomaticJoin extends WorkerPart implements Part {
   readonly serviceId = 'automatic-join'
   readonly #components: AutomaticJoinComponents
@@ -24,7 +31,11 @@ export class AutomaticJoin extends WorkerPart implements Part {
   #failure: DpsError | undefined
   #isPending = true
 
-  /** @throws INVALID_ARGUMENT if the token is damaged */
+  /**
+   * Creates the task for an invitation token.
+   *
+   * @throws INVALID_ARGUMENT if the token is malformed
+   */
   constructor(components: AutomaticJoinComponents, { token }: { token: string }) {
     super()
     this.#components = components
@@ -42,11 +53,15 @@ export class AutomaticJoin extends WorkerPart implements Part {
     })
   }
 
-  /** True until the node has joined. */
+  /** True until the node has joined the cluster. */
   get isPending(): boolean {
     return this.#isPending
   }
 
+  /**
+   * Returns a status problem while the join is still pending, including the error of the last
+   * attempt.
+   */
   problems(): { message: string; hint: string }[] {
     if (!this.#isPending) return []
     const message = 'this node has not joined its cluster yet'
@@ -55,8 +70,8 @@ export class AutomaticJoin extends WorkerPart implements Part {
   }
 
   /**
-   * A node uses each token once. So it doesn't join again at its next start if it has left the cluster or was
-   * removed from it.
+   * Joins the cluster, unless this node has already used the token. Each token is used only once,
+   * so that a node that has left or been removed does not rejoin at its next start.
    */
   async #step(signal: AbortSignal): Promise<undefined> {
     const { cluster, table } = this.#components

@@ -1,4 +1,25 @@
-/** The cluster membership of this node, and the operations that users run on the cluster. */
+/**
+ * The entry point for this node's cluster membership and for the administrative operations on the
+ * cluster: invite, join, leave, promote, remove, recover and so on.
+ *
+ * `Cluster` mostly wires other parts together. `ClusterMembership` owns the directory `raft/` and
+ * the replica, `ClusterMoves` replaces one membership with another, and `MemberServer` handles
+ * requests from other nodes. Three background workers wake up whenever the membership changes: the
+ * membership and revocation workers, which act only on the leader, and the upkeep tasks, which run
+ * on every member.
+ *
+ * Operations on other members are declarative. Promoting, demoting or removing a member does not
+ * change the Raft configuration directly. It commits a command that records the desired state in
+ * the member's node record, and then polls until the leader has carried it out. The request
+ * therefore survives a crash of this node or a leader change, and repeating it is harmless.
+ *
+ * Safety checks run before that command is committed. A demotion or removal is rejected if the
+ * remaining voters would have no quorum, because it could not be undone. A removal that would make
+ * files unreadable requires `force`.
+ *
+ * With `lazy`, the replica is opened on first use, so that CLI commands that run without a node pay
+ * for it only if they need the metadata.
+ */
 
 import { createHash, randomBytes } from 'node:crypto'
 import { base58btc } from 'multiformats/bases/base58'
@@ -79,7 +100,10 @@ export interface ClusterComponents {
   makeReplica: ClusterMembershipComponents['makeReplica']
   makeRoom?: ClusterMembershipComponents['makeRoom']
   memberKeys: Pick<MemberKeys, 'createSecret'>
-  /** Undefined without a network. Then no node can join, and this node can't join another cluster. */
+  /**
+   * The network, or undefined if this node has none. Without a network, no node can join this
+   * cluster and this node can't join another one.
+   */
   network: ClusterNetwork | undefined
   clock: Clock
   timers: Timers
@@ -87,61 +111,75 @@ export interface ClusterComponents {
   metrics?: Metrics
   /** Returns the voters whose clocks are wrong. */
   clockDeviations?: () => readonly ClockDeviation[]
-  /** Returns why the time on which the voters agree may be wrong. */
+  /** Returns the reason to doubt the time that the voters agree on, if there is one. */
   timeDoubt?: () => TimeDoubt | undefined
   quorumLoss?: () => QuorumLoss
   hasProtectedDisks?: MovesComponents['hasProtectedDisks']
 }
 
 export interface ClusterInit extends MembershipInit {
-  /** The path of the directory `raft/`. */
+  /** Path of the `raft/` directory. */
   path: string
   peerId: string
   name: string
-  /** Returns the name if it can change while the node runs. */
+  /** Returns the node's current name. Provide it if the name can change while the node runs. */
   currentName?(): string
   zone: string
-  /** The setting `node.mode`. Each member follows its own. */
+  /** Value of the `node.mode` setting. Each member uses its own setting. */
   mode: string
-  /** Opens the replica on first use instead of at the start. */
+  /** If true, the replica is opened on first use instead of at startup. */
   lazy: boolean
-  /** Set if this node is the member of one disk. */
+  /** The disk that this node represents, if it is a disk member. */
   disk?: DiskOfMachine | undefined
 }
 
 export interface RemovalOptions extends AbortOptions {
-  /** Also if files can't be read without the member. */
+  /** Removes the member even if some files become unreadable as a result. */
   force?: boolean
-  /** Changes nothing. */
+  /** Only reports what the removal would do, without changing anything. */
   dryRun?: boolean
-  /** With `everything`, the node may have been removed before. @default 'owner' */
+  /**
+   * Which of the node's credentials to revoke. `everything` also works for a node that has already
+   * been removed.
+   *
+   * @default 'owner'
+   */
   revocation?: Revocation
 }
 
 export interface Removal extends MemberOutcome, OnlyCopies, RevocationPlan {
-  /** True if the node had been reported as lost before. */
+  /** True if the node had already been reported as lost. */
   wasLost: boolean
-  /** True if the history is encrypted. It gets a new key when a node is lost. */
+  /** True if the history is encrypted, in which case its key is rotated when a node is lost. */
   hasHistoryKey: boolean
-  /** The names of the vaults that are folders of the node. */
+  /** Names of the vaults that are stored in folders on the removed node. */
   folderVaults?: readonly string[]
 }
 
 const INVITATION_TTL_MS = 3_600_000
-/** Long enough for a learner to catch up before it becomes a voter. */
+/**
+ * Maximum time to wait for a membership change. It allows a learner to catch up before it becomes a
+ * voter.
+ */
 const CHANGE_TIMEOUT_MS = 60_000
 const POLL_MS = 50
 
 /**
- * Failure semantics of methods that change the cluster: when they resolve, the change is in effect. After UNAVAILABLE
- * or DEADLINE_EXCEEDED it may still happen. Repeating the call is harmless.
+ * Manages this node's cluster membership and implements the administrative operations on the
+ * cluster.
  *
- * A parameter `peer` is a member's name, its peer id, or at least 6 characters from the start of that id. Methods throw
- * NOT_FOUND if no member matches, and INVALID_ARGUMENT if several do.
+ * When a method that changes the cluster resolves, the change is in effect. After UNAVAILABLE or
+ * DEADLINE_EXCEEDED, the change may still take effect later, and it is safe to repeat the call.
+ *
+ * A `peer` parameter is a member's name, its peer id, or a prefix of that id with at least 6
+ * characters. Methods throw NOT_FOUND if no member matches, and INVALID_ARGUMENT if several do.
  */
 export class Cluster implements Part {
   readonly serviceId = 'cluster'
-  /** For all commands and reads of this node. With `lazy` it opens the replica on the first use. */
+  /**
+   * The metadata client for all of this node's commands and reads. With `lazy`, it opens the
+   * replica on first use.
+   */
   readonly metadata: Metadata
   readonly #components: Omit<ClusterComponents, 'metadata'>
   readonly #init: ClusterInit
@@ -209,7 +247,12 @@ export class Cluster implements Part {
     })
   }
 
-  /** @throws DATA_LOSS if the membership file is unreadable, and the errors of starting the replica */
+  /**
+   * Loads the membership from disk and, unless `lazy` is set, opens the replica.
+   *
+   * @throws DATA_LOSS if the membership file is unreadable
+   * @throws any error from starting the replica
+   */
   async start(): Promise<void> {
     await this.#membership.load()
     if (!this.#init.lazy) await this.#open()
@@ -228,11 +271,12 @@ export class Cluster implements Part {
     await this.#upkeep.start()
   }
 
-  /** Called when the network has started, and this node has addresses to publish. */
+  /** Signals that the network has started, so that this node can publish its addresses. */
   networkUp(): void {
     this.#upkeep.wake()
   }
 
+  /** Stops the background workers and closes the replica. */
   async stop(): Promise<void> {
     await this.#upkeep.stop()
     await this.#revocations.stop()
@@ -240,33 +284,38 @@ export class Cluster implements Part {
     await this.#membership.close()
   }
 
+  /** Id of the cluster that this node belongs to. */
   get clusterId(): string {
     return this.#membership.current.clusterId
   }
 
   /**
-   * True while files of this node are being imported into the cluster. Their chunks must be kept until then.
+   * True while this node's files are being imported into the cluster. Their chunks must be kept
+   * until the import has finished.
    */
   get importing(): boolean {
     return this.#membership.current.pendingImport !== undefined
   }
 
-  /** True if the cluster was recovered without this node. */
+  /** True if the cluster was recovered on another machine, without this node. */
   get isSuperseded(): boolean {
     return this.#membership.current.supersededAt !== undefined
   }
 
-  /** The multiaddrs of a member, without its peer id. */
+  /** Returns the multiaddrs of a member, without its peer id. */
   addressesOf(id: NodeId): readonly string[] {
     return this.#membership.members.addressesOf(id)
   }
 
-  /** The peer ids of the other members. */
+  /** Returns the peer ids of the other members. */
   others(): string[] {
     return this.#membership.members.others()
   }
 
-  /** For the node's own status. Sends no requests. */
+  /**
+   * Returns the cluster id, the leader's peer id and this node's role, without sending any
+   * requests.
+   */
   brief(): { id: string; leader: string | undefined; role: ClusterStatus['role'] } {
     const { current, leader } = this.#membership
     return {
@@ -276,42 +325,45 @@ export class Cluster implements Part {
     }
   }
 
-  /** The current term. 0 without a replica. */
+  /** The current Raft term, or 0 if there is no replica. */
   get term(): number {
     return this.#membership.status()?.term ?? 0
   }
 
-  /** For how many milliseconds there has been no leader. 0 if there is one. */
+  /** Milliseconds for which the cluster has had no leader, or 0 if it has one. */
   get leaderlessMs(): number {
     return this.#membership.leaderlessMs
   }
 
-  /** True for the first seconds without a leader, in which it is not known whether a majority answers. */
+  /** True during the first few seconds without a leader, when an election may still succeed. */
   get isElecting(): boolean {
     return this.brief().leader === undefined && this.leaderlessMs <= LEADERLESS_MS
   }
 
-  /** How long the last write of the log took until it was on disk. 0 without a replica. */
+  /** Milliseconds that the last log write took to reach the disk, or 0 if there is no replica. */
   get writeMs(): number {
     return this.#membership.status()?.timings.saveMs ?? 0
   }
 
-  /** Why the replica of this node takes no part in the cluster: it has stopped, or its disk hangs. */
+  /**
+   * The error that keeps this node's replica from participating in the cluster, for example because
+   * it has stopped or its disk is hung. Undefined if there is none.
+   */
   get failure(): DpsError | undefined {
     return replicaFailureOf(this.#membership)
   }
 
-  /** The problems that this node knows of without asking others. */
+  /** Returns the problems that this node can detect without contacting other members. */
   problems(): ClusterWarning[] {
     return this.#warnings().filter(({ problem }) => problem)
   }
 
-  /** Says why the cluster's time may be wrong. */
+  /** Returns warnings that explain why the cluster time may be wrong. */
   timeWarnings(): ClusterWarning[] {
     return timeWarnings(this.#membership, this.#components.timeDoubt?.())
   }
 
-  /** Returns the facts with which messages explain a missing quorum. */
+  /** Returns the details that messages use to explain a loss of quorum. */
   quorumLoss(): QuorumLoss | undefined {
     return this.#components.quorumLoss?.()
   }
@@ -325,6 +377,10 @@ export class Cluster implements Part {
     ]
   }
 
+  /**
+   * Returns the status of the cluster for `cluster status`. Opens the replica if necessary and
+   * probes the other members.
+   */
   async status(options: AbortOptions = {}): Promise<ClusterStatus> {
     await this.open()
     await this.#membership.refreshed()
@@ -344,10 +400,10 @@ export class Cluster implements Part {
   }
 
   /**
-   * Creates an invitation, by default for one node and one hour. Only the answer contains the token; it is stored and
-   * logged nowhere.
+   * Creates an invitation, which by default admits one node and expires after one hour. The token
+   * appears only in the return value; it is never stored or logged.
    *
-   * @throws FAILED_PRECONDITION if this node has no network or was removed
+   * @throws FAILED_PRECONDITION if this node has no network or was removed from the cluster
    * @throws INVALID_ARGUMENT if `uses` is out of range, or `ttlMs` is not between 1 ms and 30 days
    */
   async invite(
@@ -356,7 +412,7 @@ export class Cluster implements Part {
   ): Promise<Invitation> {
     const network = this.#networkNeeded()
     this.#memberNeeded()
-    // On a busy machine a new node may not have created its cluster yet.
+    // On a busy machine, a new node may not have created its cluster record yet.
     const { replica } = this.#membership
     if (replica && readCluster(replica.machine) === undefined) await this.#upkeep.runNow(options)
     const { clusterId } = this.#membership.current
@@ -375,7 +431,8 @@ export class Cluster implements Part {
       options,
     )
     const own = network.addrs().map((addr) => `${addr}/p2p/${peerId}`)
-    // Adds addresses of other members, because this node may be offline when the invited node joins.
+    // Include addresses of other members, because this node may be offline when the invited node
+    // joins.
     const others = this.#membership.members
       .addresses()
       .filter(({ nodeId }) => peerOf(nodeId) !== peerId)
@@ -387,7 +444,10 @@ export class Cluster implements Part {
     return { id, token, expiresAtMs, uses }
   }
 
-  /** The invitations with which a node can still join, the first to expire first. Nodes are given by name if they have one. */
+  /**
+   * Lists the invitations that can still be used, sorted by expiry time. Nodes are identified by
+   * name if they have one, and by peer id otherwise.
+   */
   async invitations(options: AbortOptions = {}): Promise<Omit<InvitationRecord, 'secretHash'>[]> {
     const view = await this.metadata.read(options)
     const all = await listInvitations(view, options)
@@ -406,7 +466,11 @@ export class Cluster implements Part {
       }))
   }
 
-  /** Nodes that have joined with the invitation stay members. @throws NOT_FOUND if there is no such invitation */
+  /**
+   * Revokes an invitation. Nodes that have already joined with it remain members.
+   *
+   * @throws NOT_FOUND if there is no such invitation
+   */
   async endInvitation(id: string, options: AbortOptions = {}): Promise<void> {
     const all = await listInvitations(await this.metadata.read(options), options)
     if (!all.some((invitation) => invitation.id === id)) {
@@ -418,10 +482,12 @@ export class Cluster implements Part {
   }
 
   /**
-   * Joins the cluster that has issued the invitation. After an interruption, repeat it with the same token.
+   * Joins the cluster that issued the invitation token. If the join is interrupted, call this again
+   * with the same token.
    *
-   * @throws INVALID_ARGUMENT if the token is damaged, UNAVAILABLE if no member answers
-   * @throws FAILED_PRECONDITION if this node can't join, for example without a network
+   * @throws INVALID_ARGUMENT if the token is malformed
+   * @throws UNAVAILABLE if no member responds
+   * @throws FAILED_PRECONDITION if this node can't join, for example because it has no network
    * @throws ABORTED while another join, leave, recovery or rebuild is running
    */
   join(token: string, options: AbortOptions & JoinOptions = {}): Promise<JoinOutcome> {
@@ -429,20 +495,23 @@ export class Cluster implements Part {
     return this.#moves.join(token, options)
   }
 
-  /** See `ClusterMoves.leave`. Also returns what the cluster revokes because of it. */
+  /**
+   * Leaves the cluster (see `ClusterMoves.leave`). The result also lists the credentials that the
+   * cluster revokes as a consequence.
+   */
   async leave(
     options: AbortOptions & { force?: boolean } = {},
   ): Promise<LeaveOutcome & { revoked: ListedCredential[] }> {
     const { replica, leader } = this.#membership
     const own = { peerId: this.#init.peerId, revocation: 'owner' } as const
-    // Without a leader the cluster doesn't learn of it.
+    // Without a leader, the cluster never learns that this node has left, so it revokes nothing.
     const plan = replica && leader ? await planRevocation(replica.machine, own, options) : undefined
     const folderVaults = replica ? folderVaultsOf(replica.machine, this.#init.peerId) : []
     const outcome = await this.#moves.leave(options)
     return { ...outcome, folderVaults, revoked: (outcome.left && plan?.revoked) || [] }
   }
 
-  /** Counts the files of which no other node has a copy, as far as this node's replica knows. */
+  /** Counts the files that have no copy on any other node, according to the local replica. */
   async onlyCopies(
     options: AbortOptions = {},
   ): Promise<{ onlyCopies: number; examples: string[] }> {
@@ -454,8 +523,8 @@ export class Cluster implements Part {
   }
 
   /**
-   * After the quorum is lost for good: continues with this node's metadata in a new cluster of one. Without `force`, it
-   * only reports the lost members and the warnings.
+   * Recovers from a permanent loss of quorum by starting a new single-node cluster from this node's
+   * metadata. Without `force`, it only reports the lost members and the warnings.
    *
    * @throws ABORTED while another join, leave, recovery or rebuild is running
    */
@@ -463,25 +532,27 @@ export class Cluster implements Part {
     return this.#moves.recover(options)
   }
 
-  /** See `ClusterMoves.rebuild`. */
+  /** Rebuilds a cluster on this node from a saved history. See `ClusterMoves.rebuild`. */
   async rebuild(history: SavedHistory, options: AbortOptions = {}): Promise<RebuildOutcome> {
     await this.open()
     return this.#moves.rebuild(history, options)
   }
 
   /**
-   * Makes a member a voter.
+   * Promotes a member to a voter, and waits until the change is in effect.
    *
-   * @throws FAILED_PRECONDITION unless it is a full-time node, DEADLINE_EXCEEDED if it has not caught up in time
+   * @throws FAILED_PRECONDITION if the member is not a full-time node
+   * @throws DEADLINE_EXCEEDED if the member does not catch up in time
    */
   promote(peer: string, options: AbortOptions = {}): Promise<MemberOutcome> {
     return this.#changeRole(peer, 'voter', options)
   }
 
   /**
-   * Makes a member a learner.
+   * Demotes a member to a learner, and waits until the change is in effect.
    *
-   * @throws FAILED_PRECONDITION unless it is a full-time node, or if the remaining voters would have no quorum
+   * @throws FAILED_PRECONDITION if the member is not a full-time node, or if the remaining voters
+   *   would have no quorum
    */
   demote(peer: string, options: AbortOptions = {}): Promise<MemberOutcome> {
     return this.#changeRole(peer, 'learner', options)
@@ -520,8 +591,8 @@ export class Cluster implements Part {
   }
 
   /**
-   * Changes a member's kind, capacity, name or zone. When it resolves, the change is committed. The leader then moves
-   * votes and files in the background.
+   * Changes a member's kind, capacity, name or zone. It resolves once the change is committed; the
+   * leader then reassigns votes and moves files in the background.
    *
    * @throws FAILED_PRECONDITION if no full-time node would be left
    */
@@ -552,12 +623,14 @@ export class Cluster implements Part {
   }
 
   /**
-   * Removes a member with its disk members, and revokes its credentials. It may be unreachable. For this node itself use `leave`. Once the
-   * request is committed, the leader finishes it, also if this node fails.
+   * Removes a member together with its disk members, and revokes its credentials. The member does
+   * not have to be reachable. Once the request is committed, the leader completes it even if this
+   * node fails. To remove this node itself, use `leave`.
    *
-   * @returns the files that can't be read without the member, and the credentials
-   * @throws FAILED_PRECONDITION if there are such files and `force` is not set, if `peer` is this node, or if the
-   * remaining voters would have no quorum
+   * @returns the files that can't be read without the member, and the credentials that are revoked
+   *   or kept
+   * @throws FAILED_PRECONDITION if files would become unreadable and `force` is not set, if `peer`
+   *   is this node, or if the remaining voters would have no quorum
    */
   async remove(
     peer: string,
@@ -582,7 +655,8 @@ export class Cluster implements Part {
     )
     const view = await this.metadata.read(options)
     const isMember = record.state !== 'removed'
-    // Those of a lost machine have its keys too, even if a recovery has removed them.
+    // The disk members of a lost machine have its keys too, so include them even if a recovery has
+    // already removed them.
     const disks = this.#membership.members.records.filter(
       (each) =>
         each.machine === peerId && (each.state !== 'removed' || revocation === 'everything'),
@@ -592,7 +666,7 @@ export class Cluster implements Part {
       ? await onlyCopiesOf(view, peerId, { ...options, disks: diskIds })
       : { onlyCopies: 0, names: [] }
     const { revoked, kept } = await planRevocation(view, { peerId, revocation }, options)
-    // What was issued after the node was locked out stays.
+    // Credentials that were issued after the node was locked out stay valid.
     const isDone = wasLost && record.revocation === undefined
     const hasHistoryKey = historyKeyId(view) !== undefined
     const removal = {
@@ -611,7 +685,7 @@ export class Cluster implements Part {
         hint: `move them first; this also names the vaults that must move: dps-node node drain ${peerId}`,
       })
     }
-    // So that the history has the state from before.
+    // Seal the metadata first, so that the history contains the state from before the removal.
     await this.metadata.execute(newSeal(), options).catch((err) => {
       options.signal?.throwIfAborted()
       this.#components.log.warn({ err }, 'could not seal the metadata before removing a node')
@@ -619,7 +693,8 @@ export class Cluster implements Part {
     for (const { peerId, incarnation } of [...disks, record]) {
       await this.metadata.execute({ type: 'retireNode', peerId, incarnation, revocation }, options)
     }
-    // The record of a former member must show the request, or it would look finished.
+    // Wait until the local records show the request. Otherwise the removal of a former member would
+    // appear to be complete already.
     await this.metadata.read(options)
     await this.#membership.refreshed()
     const { members } = this.#membership
@@ -630,7 +705,11 @@ export class Cluster implements Part {
     return { ...removal, role: '' }
   }
 
-  /** Also finds former members. The lost machine may have been needed for the quorum. */
+  /**
+   * Finds a node that is being reported as lost, even if it is no longer a member. If there is no
+   * leader, the error gets a recovery hint, because the lost machine may have been needed for the
+   * quorum.
+   */
   async #findLost(peer: string, options: AbortOptions): Promise<NodeRecord> {
     try {
       return await this.#find(peer, options, { withRemoved: true })
@@ -645,9 +724,10 @@ export class Cluster implements Part {
   }
 
   /**
-   * Makes a member the leader.
+   * Transfers the leadership to a member, and waits until that member has taken over.
    *
-   * @throws FAILED_PRECONDITION if it is not a voter, UNAVAILABLE if it doesn't take over in time
+   * @throws FAILED_PRECONDITION if the member is not a voter
+   * @throws UNAVAILABLE if the member doesn't take over in time
    */
   async transfer(peer: string, options: AbortOptions = {}): Promise<MemberOutcome> {
     this.#memberNeeded()
@@ -666,7 +746,10 @@ export class Cluster implements Part {
     return { peerId, role: 'voter', onlyCopies: 0 }
   }
 
-  /** Finds a member in the newest records, so that one that has just joined is found too. */
+  /**
+   * Looks up a member after refreshing the node records, so that a node that has just joined is
+   * found.
+   */
   async #find(
     peer: string,
     options: AbortOptions,
@@ -677,7 +760,10 @@ export class Cluster implements Part {
     return this.#membership.members.resolve(peer, { withRemoved })
   }
 
-  /** Waits until this node sees that the change is in effect. */
+  /**
+   * Polls until `isSo` returns true. After a timeout, throws DEADLINE_EXCEEDED with the message
+   * `late`.
+   */
   async #until(isSo: () => boolean, late: string, { signal }: AbortOptions): Promise<void> {
     const { clock } = this.#components
     const deadline = clock.monotonicMs() + CHANGE_TIMEOUT_MS

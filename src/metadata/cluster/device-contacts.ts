@@ -1,7 +1,8 @@
 /**
- * The last contact and report of each device. They are kept in memory, because writing each would keep the disks of an
- * idle cluster awake; {@link DeviceNotes} saves the little that must last. A device talks to one member, so a list asks
- * all of them.
+ * Tracks the last contact with each device and its last report. They are kept in memory, because
+ * writing every contact would keep the disks of an idle cluster awake; {@link DeviceNotes} persists
+ * the few details that must survive a restart. A device talks to only one member, so listing the
+ * contacts queries all members.
  */
 import type { AbortOptions, Clock } from '../../base/index.js'
 import { REPORT_EVERY_MS } from '../../contract/index.js'
@@ -20,24 +21,34 @@ import type { DeviceNotes } from './device-notes.js'
 
 export interface DeviceContactsComponents {
   members: Pick<ClusterMembers, 'others'>
-  /** Undefined without a network. */
+  /** The network, or undefined if this node has none. */
   network: Pick<ClusterNetwork, 'call'> | undefined
   notes: Pick<DeviceNotes, 'heard' | 'recordOf'>
   clock: Pick<Clock, 'now' | 'monotonicMs'>
 }
 
-/** A member that takes longer is left out. */
+/** Timeout for querying a member. A member that takes longer is left out of the result. */
 const TIMEOUT_MS = 1_500
-/** A device that has missed three reports is offline, also if its connection is still open. */
+/**
+ * Time without a report after which a device counts as offline, even if its connection is still
+ * open. It equals three missed reports.
+ */
 const ONLINE_MS = 3 * REPORT_EVERY_MS
 
 interface Known extends Omit<LastContact, 'id' | 'isOnline'> {
-  /** Connections of the device to this node. */
+  /** Number of open connections from the device to this node. */
   connections: number
-  /** Monotonic time of its last report to this node, while it has been connected since. */
+  /**
+   * Monotonic time of the device's last report to this node. It is cleared when the device
+   * disconnects.
+   */
   reportedHereMs?: number | undefined
 }
 
+/**
+ * In-memory table of the last contact with each device, which can be merged with the tables of the
+ * other members.
+ */
 export class DeviceContacts {
   readonly #components: DeviceContactsComponents
   readonly #known = new Map<string, Known>()
@@ -46,13 +57,17 @@ export class DeviceContacts {
     this.#components = components
   }
 
-  /** Records a contact with a device. Cheap. */
+  /** Records a contact with a device. It is cheap, because it only updates memory. */
   heard(id: string): void {
     this.#entry(id).contactAtMs = Math.round(this.#components.clock.now())
     this.#components.notes.heard(id)
   }
 
-  /** Records that a device has connected. @returns a function to call once, when the connection has ended */
+  /**
+   * Records that a device has connected.
+   *
+   * @returns a function to call exactly once when the connection closes
+   */
   connected(id: string): () => void {
     this.heard(id)
     const known = this.#entry(id)
@@ -62,7 +77,11 @@ export class DeviceContacts {
     }
   }
 
-  /** Records the state of the pairs that a device has just reported. @param version of its dps-node */
+  /**
+   * Records the sync pair statuses that a device has just reported.
+   *
+   * @param version the version of dps-node on the device
+   */
   reported(id: string, pairs: PairStatus[], version = ''): void {
     const { clock } = this.#components
     const atMs = Math.round(clock.now())
@@ -71,17 +90,20 @@ export class DeviceContacts {
     this.#components.notes.heard(id, pairs, version)
   }
 
-  /** Forgets the devices that were removed. */
+  /** Drops the entries of devices that no longer exist. */
   keepOnly(exists: (id: string) => boolean): void {
     for (const id of this.#known.keys()) if (!exists(id)) this.#known.delete(id)
   }
 
-  /** Returns the last contact that any member has had with each device, by id. Skips members that don't answer. */
+  /**
+   * Returns the last contact that any member has had with each device, keyed by device id. Members
+   * that don't respond are skipped.
+   */
   async list(ids: string[], options: AbortOptions = {}): Promise<Map<string, LastContact>> {
     const others = this.#components.members.others()
     const heard = (await Promise.all(others.map((peer) => this.#ask(peer, ids, options)))).flat()
     options.signal?.throwIfAborted()
-    // Kept here too, so that it outlives a restart of the member that has heard it.
+    // Cache the contacts here too, so that they survive a restart of the member that recorded them.
     for (const { id, contactAtMs, reportAtMs, pairs, version } of heard) {
       const known = this.#entry(id)
       known.contactAtMs = Math.max(known.contactAtMs, contactAtMs)
@@ -94,7 +116,7 @@ export class DeviceContacts {
     )
   }
 
-  /** Answers another member. */
+  /** Handles another member's request for the device contacts that this node knows. */
   async receive({ payload }: ClusterCall): Promise<{ payload: Uint8Array }> {
     const ids = decodeContactsRequest(payload)
     return { payload: encodeContacts(ids.map((id) => this.#contactOf(id))) }
@@ -117,7 +139,10 @@ export class DeviceContacts {
     return found
   }
 
-  /** Fills in what the members have forgotten by a restart. */
+  /**
+   * Returns a device's last contact, using its saved record to fill in whatever the members lost
+   * when they restarted.
+   */
   #withRecord(id: string): LastContact | undefined {
     const [contact, record] = [this.#contactOf(id), this.#components.notes.recordOf(id)]
     if (record === undefined) return contact

@@ -1,6 +1,8 @@
 /**
- * Saves in the state what must outlast the restart of a node and the closing of a laptop: the trouble and the version
- * of each device when they change, and its last contact once a day. So every member knows both, and idle disks still rest.
+ * Persists the device details that must survive a node restart or a laptop going to sleep. A
+ * device's sync problems and version are written to the replicated state when they change, and its
+ * last contact once a day. This makes them available to every member while still letting idle disks
+ * spin down.
  */
 import {
   type Clock,
@@ -29,36 +31,41 @@ import {
 export interface DeviceNotesComponents extends WorkerComponents {
   metadata: Pick<Metadata, 'read' | 'execute' | 'onApplied'>
   members: Pick<ClusterMembers, 'records'>
-  /** The cluster's time. */
+  /** The clock that provides the cluster time. */
   clock: Clock
 }
 
-/** A device, or a node that syncs folders itself. */
+/** A device that is being monitored, or a node that syncs folders itself. */
 export interface WatchedDevice {
   id: string
-  /** The id of the first device among those that have added this one, or its own. */
+  /**
+   * Id of the first device in the chain of devices that added this one, or its own id if no device
+   * added it.
+   */
   firstId: string
   name: string
-  /** Empty for the owner. */
+  /** Name of the user that the device belongs to, or an empty string for the owner. */
   user: string
-  /** The time that has certainly passed since its last contact. 0 for a node. */
+  /**
+   * Milliseconds that have definitely passed since the device's last contact. Always 0 for a node.
+   */
   silentMs: number
-  /** The pairs that need a person. */
+  /** The sync pairs that need the user's attention. */
   pairs: readonly PairStatus[]
-  /** Of its dps-node. Undefined for other apps, and for nodes. */
+  /** Version of dps-node on the device. Undefined for other apps and for nodes. */
   version?: string | undefined
 }
 
-/** A device may change its trouble this often at once, and then once in each period. */
+/** Rate limit for updates of a device's record: this many in a burst, then one per `PERIOD_MS`. */
 const BURST = 20
 const PERIOD_MS = 15 * MINUTE_MS
-/** Changes of the state within this time share one reading. */
+/** Delay for batching state changes, so that changes in quick succession cause only one reload. */
 const GATHER_MS = 100
-/** The most pairs in a record. */
+/** Maximum number of sync pairs in a device record. */
 const PAIRS_MAX = 64
 
 interface Saved extends Omit<WatchedDevice, 'silentMs' | 'pairs'> {
-  /** Undefined for a node. */
+  /** The device's access token, or undefined for a node. */
   token: AccessToken | undefined
   record: DeviceRecord | undefined
 }
@@ -66,12 +73,16 @@ interface Saved extends Omit<WatchedDevice, 'silentMs' | 'pairs'> {
 interface Unsaved {
   /** Monotonic time of the contact. */
   heardMs: number
-  /** Undefined without a report that has news. */
+  /** The sync pairs that need attention, or undefined if no report has brought a change. */
   pairs: readonly PairStatus[] | undefined
-  /** Empty without a report that has another version. */
+  /** The reported dps-node version, or an empty string if it has not changed. */
   version: string
 }
 
+/**
+ * Background task that writes device contacts and sync problems to the replicated state, with a
+ * rate limit for each device.
+ */
 export class DeviceNotes extends WorkerPart implements Part {
   readonly serviceId = 'device-notes'
   readonly #components: DeviceNotesComponents
@@ -79,7 +90,10 @@ export class DeviceNotes extends WorkerPart implements Part {
   #saved = new Map<string, Saved>()
   #hasChanged = true
   readonly #unsaved = new Map<string, Unsaved>()
-  /** For each device, the monotonic time at which its whole burst is available again. */
+  /**
+   * Rate limiter state: for each device, the monotonic time at which its full burst is available
+   * again.
+   */
   readonly #restedMs = new Map<string, number>()
 
   constructor(components: DeviceNotesComponents) {
@@ -99,7 +113,10 @@ export class DeviceNotes extends WorkerPart implements Part {
     })
   }
 
-  /** Notes a contact, with all pairs and the version if it was a report. Cheap. */
+  /**
+   * Queues a contact with a device to be saved. If the contact was a report, pass all of the
+   * device's sync pairs and its version.
+   */
   heard(id: string, pairs?: readonly PairStatus[], version = ''): void {
     const before = this.#unsaved.get(id)
     const heardMs = this.#components.clock.monotonicMs()
@@ -112,11 +129,15 @@ export class DeviceNotes extends WorkerPart implements Part {
     if (before === undefined || pairs) this.worker.wakeWithin(GATHER_MS)
   }
 
+  /** Returns the cached record of a device, or undefined if none has been saved. */
   recordOf(id: string): DeviceRecord | undefined {
     return this.#saved.get(id)?.record
   }
 
-  /** As this node's replica has them. Reads no disk. */
+  /**
+   * Lists the monitored devices as of the local replica, except those whose token has expired. It
+   * does not read from disk.
+   */
   watched(): WatchedDevice[] {
     const { clock } = this.#components
     const nowMs = clock.now()
@@ -134,13 +155,14 @@ export class DeviceNotes extends WorkerPart implements Part {
     let nextMs = Number.POSITIVE_INFINITY
     for (const [id, unsaved] of [...this.#unsaved]) {
       const saved = this.#saved.get(id)
-      // An old report must not replace one that another member saves later.
+      // Drop a report that changes nothing, so that it can't overwrite a newer one that another
+      // member saves later.
       if (kindsOf(unsaved.pairs ?? []) === kindsOf(saved?.record?.pairs ?? []))
         unsaved.pairs = undefined
       if (unsaved.version === saved?.record?.programVersion) unsaved.version = ''
       const waitMs = this.#waitMs(id, unsaved)
       if (saved !== undefined && waitMs > 0) {
-        // Not for longer, because the date may change meanwhile.
+        // Wait an hour at most, because the date may change in the meantime.
         nextMs = Math.min(nextMs, waitMs, HOUR_MS)
         continue
       }
@@ -148,7 +170,7 @@ export class DeviceNotes extends WorkerPart implements Part {
         const nowMs = clock.monotonicMs()
         const pairs = unsaved.pairs ?? saved.record?.pairs ?? []
         const agoMs = Math.round(nowMs - unsaved.heardMs)
-        // If this fails, the others come first the next time.
+        // Move this device to the end of the queue, so that the others go first if saving it fails.
         const latest = this.#unsaved.get(id)!
         this.#unsaved.delete(id)
         this.#unsaved.set(id, latest)
@@ -168,13 +190,13 @@ export class DeviceNotes extends WorkerPart implements Part {
     return Number.isFinite(nextMs) ? nextMs : undefined
   }
 
-  /** The time until the state should get this contact. */
+  /** Returns how many milliseconds to wait before saving this contact to the replicated state. */
   #waitMs(id: string, { pairs, version }: Unsaved): number {
     const { clock } = this.#components
     const { record, token } = this.#saved.get(id) ?? {}
     const restMs = (this.#restedMs.get(id) ?? 0) - BURST * PERIOD_MS - clock.monotonicMs()
     if (pairs || version) return restMs
-    // Other alerts tell of a silent node.
+    // A node's contacts are not saved, because other alerts cover nodes that go offline.
     if (token === undefined) return Number.POSITIVE_INFINITY
     return Math.max(restMs, record ? DAY_MS - Math.abs(clock.now() - record.notedAtMs) : 0)
   }
@@ -211,7 +233,10 @@ function isHalted({ state }: PairStatus): boolean {
   return state === 'asking' || state === 'stopped'
 }
 
-/** The pairs that need a person. A halt lasts while its pair is offline or only looks for changes. */
+/**
+ * Returns the sync pairs that need the user's attention. A pair that was halted still counts as
+ * halted while it is offline or only scanning for changes.
+ */
 function troubledOf(pairs: readonly PairStatus[], former: readonly PairStatus[]): PairStatus[] {
   return pairs
     .map((pair) => {
@@ -224,7 +249,10 @@ function troubledOf(pairs: readonly PairStatus[], former: readonly PairStatus[])
     .slice(0, PAIRS_MAX)
 }
 
-/** Leaves out the numbers and messages, which change too often to be saved. */
+/**
+ * Returns a fingerprint of the kinds of problems that the pairs have. It omits counts and messages,
+ * which change too often to be worth saving.
+ */
 function kindsOf(pairs: readonly PairStatus[]): string {
   const kinds = pairs.map((pair) =>
     JSON.stringify([

@@ -1,10 +1,12 @@
 /**
- * Tells a directory from a copy of it. The file `stamp` contains its own inode number and time of creation, which a copy
- * doesn't keep. Each renewal makes a new file, so an older stamp doesn't fit either if it is written back in place.
- * Disk images and snapshots of file systems keep both values, and are not noticed.
+ * Distinguishes a directory from a copy of it. The file `stamp` contains its own inode number and
+ * creation time, neither of which survives copying. Each renewal creates a new file, so an older
+ * stamp doesn't match even if it is restored in place. Disk images and file system snapshots
+ * preserve both values, so they go undetected.
  *
- * Some file systems assign new inode numbers at each mount. There, `stamp.ctime` also records when the inode of the stamp
- * last changed, which no copy can set. If that doesn't fit either, a copy can't be told from a new mount.
+ * Some file systems assign new inode numbers on every mount. On those, `stamp.ctime` also records
+ * the stamp's inode change time, which a copy can't set. If that doesn't match either, a copy is
+ * indistinguishable from a remount.
  */
 import { readFile, stat, statfs, utimes, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -12,10 +14,13 @@ import { renamePath } from '../../base/index.js'
 
 const STAMP_FILE = 'stamp'
 const CTIME_FILE = 'stamp.ctime'
-/** More than the two seconds to which FAT rounds its times. */
+/** How far the stamp's mtime is backdated. It must exceed FAT's two-second timestamp resolution. */
 const BACKDATE_MS = 4_000
 
-/** The `f_type` of the Linux file systems whose inode numbers may not survive a mount. See statfs(2). */
+/**
+ * The `f_type` values of Linux file systems whose inode numbers may change on a remount. See
+ * statfs(2).
+ */
 const RENUMBERING_TYPES = Object.values({
   fuse: 0x65735546,
   fat: 0x4d44,
@@ -26,19 +31,28 @@ const RENUMBERING_TYPES = Object.values({
   vboxsf: 0x786f4256,
 })
 
-/** `unknown`: the stamp doesn't fit, but the file system may only have renumbered its inodes. */
+/**
+ * Whether a directory is the original or a copy. `unknown` means that the stamp doesn't match, but
+ * the file system may simply have renumbered its inodes.
+ */
 export type DirectoryOrigin = 'original' | 'copy' | 'unknown'
 
-/** A directory counts as the original if it has no stamp, or a power cut has emptied it. */
+/**
+ * Determines from its stamp whether a directory is the original or a copy. It counts as the
+ * original if the stamp is missing or a power cut has left it empty.
+ */
 export async function originOfDirectory(directory: string): Promise<DirectoryOrigin> {
   if (await fitsInode(join(directory, STAMP_FILE))) return 'original'
-  // Other systems don't tell which file system it is.
+  // Other operating systems don't report the file system type.
   if (process.platform !== 'linux') return 'unknown'
   if (!(await mayRenumber(directory))) return 'copy'
   return (await fitsCtime(directory).catch(() => false)) ? 'original' : 'unknown'
 }
 
-/** Needs no `fsync`, because the former stamp fits its own file too. */
+/**
+ * Replaces the directory's stamp with a new file. No `fsync` is needed, because the previous stamp
+ * is still valid if a crash undoes the replacement.
+ */
 export async function renewStamp(directory: string): Promise<void> {
   const path = join(directory, STAMP_FILE)
   const next = `${path}.new`
@@ -47,7 +61,8 @@ export async function renewStamp(directory: string): Promise<void> {
   await writeFile(next, inode + created)
   await renamePath(next, path)
   const [inodeNow, createdNow] = await identityOf(path)
-  // Some systems report the last change as the creation, and Windows passes on that of the replaced file.
+  // Some systems report the last change as the creation time, and Windows carries over the creation
+  // time of the replaced file. In those cases, record only the inode number.
   if (inodeNow !== inode || createdNow !== created) await writeFile(path, inodeNow)
   if (await mayRenumber(directory)) await recordCtime(directory)
 }
@@ -72,8 +87,9 @@ async function mayRenumber(directory: string): Promise<boolean> {
 }
 
 /**
- * exFAT and sshfs report the mtime as the ctime, and a copy keeps that. The stamp is backdated so that the two times
- * differ wherever the ctime is real.
+ * Records the stamp's ctime in `stamp.ctime`. exFAT and sshfs report the mtime as the ctime, which
+ * a copy preserves, so the stamp is backdated first: the two times then differ wherever the ctime
+ * is real.
  */
 async function recordCtime(directory: string): Promise<void> {
   const path = join(directory, STAMP_FILE)

@@ -1,4 +1,6 @@
-/** Lets members act as if they had failed, so that people see what the others do. */
+/**
+ * Failure drills: a member behaves as if it had failed, so that users can see how the others react.
+ */
 import { type AbortOptions, DpsError, type Timers } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import { CLUSTER_METHOD, type ClusterCall, type ClusterNetwork } from '../client/index.js'
@@ -6,21 +8,22 @@ import { decodeDrillRequest, encodeDrillRequest } from '../members/index.js'
 
 export interface DrillsComponents {
   cluster: { brief(): { id: string } }
-  /** Undefined without a network. */
+  /** The network, or undefined if this node has none. */
   network: Pick<ClusterNetwork, 'call'> | undefined
-  /** Closes all connections, and refuses new ones for this time. */
+  /** Closes all connections and refuses new ones for the given duration. */
   isolate(durationMs: number): Promise<void>
   timers: Pick<Timers, 'after'>
   log: Log
 }
 
 const TIMEOUT_MS = 5_000
-/** The copies of a node that is away for longer may be made again. */
+/** Maximum duration of a drill. If a node is offline for longer, its files may be re-replicated. */
 const DURATION_MS_MAX = 10 * 60_000
 const DURATION_MS_MIN = 1_000
-/** Time for the answer, before the connections are closed. */
+/** Delay before the connections are closed, which leaves time to send the response. */
 const ANSWER_MS = 500
 
+/** Starts failure drills on other members, and handles their requests to run one on this node. */
 export class Drills {
   readonly #components: DrillsComponents
 
@@ -29,9 +32,10 @@ export class Drills {
   }
 
   /**
-   * Asks another member to close and refuse all connections for this time.
+   * Asks another member to close all its connections and refuse new ones for `durationMs`.
    *
-   * @throws INVALID_ARGUMENT unless the time is from 1 second to 10 minutes, UNAVAILABLE if the member can't be reached
+   * @throws INVALID_ARGUMENT if the duration is not between 1 second and 10 minutes
+   * @throws UNAVAILABLE if the member is unreachable
    */
   async run(peerId: string, durationMs: number, options: AbortOptions = {}): Promise<void> {
     const { cluster, network } = this.#components
@@ -41,7 +45,7 @@ export class Drills {
     await network.call(peerId, CLUSTER_METHOD.drill, payload, { ...options, timeoutMs: TIMEOUT_MS })
   }
 
-  /** Answers another member. */
+  /** Handles another member's request to run a drill on this node. */
   async receive({ peer, payload }: ClusterCall): Promise<{ payload: Uint8Array }> {
     const { cluster, isolate, timers, log } = this.#components
     const { clusterId, durationMs } = decodeDrillRequest(payload)

@@ -15,7 +15,12 @@ interface FormerFilesComponents {
   log: Log
 }
 
-/** @returns the number of files. 0 if nothing is left to import */
+/**
+ * Imports the files and pins from this node's previous membership into the current cluster, if an
+ * import is pending.
+ *
+ * @returns the number of imported files, or 0 if there was nothing to import
+ */
 export async function importFormerFiles(
   components: FormerFilesComponents,
   peerId: string,
@@ -27,7 +32,7 @@ export async function importFormerFiles(
   const { from, under, after } = pendingImport
   const { boot } = (await readMember(from)) ?? { boot: undefined }
   if (boot === undefined) {
-    // The user deleted the directory. Trying again can't bring it back.
+    // The user has deleted the directory, so retrying is pointless.
     await membership.importDone(from)
     throw new DpsError('DATA_LOSS', `${from} is missing: its files can't be imported`)
   }

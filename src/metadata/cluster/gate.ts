@@ -1,21 +1,31 @@
-/** Limits how often strangers may try to join. This slows down guessing of secrets and floods of requests. */
+/** Rate-limits join attempts by unknown peers, to slow down secret guessing and request floods. */
 import { DpsError, type MonotonicClock } from '../../base/index.js'
 
 export interface JoinGateInit {
-  /** Attempts per minute of one peer. @default 10 */
+  /**
+   * Maximum number of attempts per minute from a single peer.
+   *
+   * @default 10
+   */
   perPeer?: number
-  /** Attempts per minute of all peers together, because new peer ids cost nothing. @default 120 */
+  /**
+   * Maximum number of attempts per minute from all peers combined. This limit is needed because an
+   * attacker can generate new peer ids for free.
+   *
+   * @default 120
+   */
   overall?: number
 }
 
 const WINDOW_MS = 60_000
 
+/** A fixed-window rate limiter for join requests, with a per-peer limit and an overall limit. */
 export class JoinGate {
   readonly #clock: MonotonicClock
   readonly #init: Required<JoinGateInit>
   /**
-   * Attempts since the current window began. Cleared with each window, so that many peer ids can't fill the
-   * memory.
+   * Number of attempts by each peer in the current window. It is cleared for every window, so that
+   * a flood of peer ids can't exhaust memory.
    */
   readonly #attempts = new Map<string, number>()
   #all = 0
@@ -26,7 +36,11 @@ export class JoinGate {
     this.#init = { perPeer: 10, overall: 120, ...init }
   }
 
-  /** @throws RESOURCE_EXHAUSTED if this peer, or all peers together, have made too many attempts */
+  /**
+   * Counts a join attempt by a peer, or rejects it if a limit has been reached.
+   *
+   * @throws RESOURCE_EXHAUSTED if this peer, or all peers combined, have made too many attempts
+   */
   pass(peerId: string): void {
     const nowMs = this.#clock.monotonicMs()
     if (nowMs - this.#sinceMs >= WINDOW_MS) {

@@ -1,4 +1,4 @@
-/** The life of a cluster: founding, joining, leaving, recovery. */
+/** The cluster lifecycle: creating, joining, leaving and recovering a cluster. */
 export { AutomaticJoin } from './automatic-join.js'
 export { Cluster } from './cluster.js'
 export { DeviceContacts } from './device-contacts.js'

@@ -1,4 +1,7 @@
-/** Checks before a voter is demoted or removed whether the others could still change anything. */
+/**
+ * Checks, before a voter is demoted or removed, that the remaining voters would still have a
+ * quorum.
+ */
 import { type AbortOptions, DpsError, plural } from '../../base/index.js'
 import { type NodeId, peerOf } from '../../raft/index.js'
 import type { MemberClient } from '../client/index.js'
@@ -12,9 +15,11 @@ export interface MajorityComponents {
 }
 
 /**
- * Refuses a change after which no majority of the voters would answer, because it couldn't be undone.
+ * Checks that a majority of the voters would still be reachable without member `id`. A change that
+ * loses the quorum is rejected, because it could not be undone.
  *
- * @throws FAILED_PRECONDITION; UNAVAILABLE if no leader can tell which voters answer
+ * @throws FAILED_PRECONDITION if the remaining voters would have no quorum
+ * @throws UNAVAILABLE if there is no leader to report which voters are reachable
  */
 export async function checkMajorityWithout(
   components: MajorityComponents,
@@ -26,7 +31,8 @@ export async function checkMajorityWithout(
   const { voters, learners } = members.configuration
   if (!voters.includes(id)) return
   const alive = await aliveMembers(components, options)
-  // A part-time node votes only beside two others. If it is off, the membership worker takes its vote first.
+  // A part-time node votes only alongside two other voters. If it is offline, the membership worker
+  // demotes it first.
   const losesVote = (voter: NodeId) =>
     members.recordOf(voter)?.kind === 'part-time' && !alive.has(voter)
   const after = voters.filter((voter) => voter !== id && !losesVote(voter))
@@ -34,7 +40,7 @@ export async function checkMajorityWithout(
     const { wantedRole, kind } = members.recordOf(learner) ?? {}
     return alive.has(learner) && wantedRole !== 'learner' && kind !== 'part-time'
   }
-  // The membership worker first makes one of these learners a voter.
+  // In this case, the membership worker first promotes one of the learners.
   if (after.length === 0 && learners.some(canBecomeVoter)) return
   if (after.length === 0) {
     throw new DpsError('FAILED_PRECONDITION', `${peerOf(id)} is the last voter`, {
@@ -50,7 +56,7 @@ export async function checkMajorityWithout(
   )
 }
 
-/** The members that the leader has heard from recently. */
+/** Returns the members that the leader has heard from recently. */
 async function aliveMembers(
   { membership, client }: MajorityComponents,
   options: AbortOptions,

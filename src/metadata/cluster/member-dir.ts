@@ -1,14 +1,14 @@
 /**
- * Stores which cluster this node is in: the directory `raft/` with its `member.json`. Also replaces one
- * membership by another.
+ * Persists which cluster this node belongs to, in the file `member.json` of the `raft/` directory,
+ * and switches from one membership to another in a crash-safe way.
  *
- * A new membership is prepared beside the old one in `raft.new/`. Its `member.json` is written last, so a
- * directory with this file is complete. Then the old directory is renamed to `raft.<clusterId>.<n>/`, where
- * it is kept, and the new one to `raft/`. After a crash either the old membership is still in place, or the
- * next `open` finishes the change.
+ * A new membership is prepared next to the old one in `raft.new/`. Its `member.json` is written
+ * last, so a directory that has this file is complete. The old directory is then renamed to
+ * `raft.<clusterId>.<n>/`, where it is kept, and the new one is renamed to `raft/`. After a crash,
+ * either the old membership is still in place or the next `open` completes the switch.
  *
- * `member.copy.json` has the same content as `member.json`. If one file is damaged, it is replaced by the
- * other.
+ * `member.copy.json` is an identical copy of `member.json`. If either file is corrupt, it is
+ * restored from the other.
  */
 import { createHash, randomBytes } from 'node:crypto'
 import { mkdir, open, readdir, readFile, rm } from 'node:fs/promises'
@@ -33,36 +33,50 @@ const COPY_FILE = 'member.copy.json'
 const CHECK_CHARS = 16
 const CLUSTER_ID_BYTES = 16
 
-/** The facts about its membership that a node needs before it can open its replica. */
+/** The membership details that a node needs before it can open its replica. */
 export interface Membership {
   clusterId: string
   nodeId: NodeId
-  /** The configuration at index 0 of the cluster's log. The same on every member. */
+  /** The Raft configuration at index 0 of the cluster's log. It is the same on every member. */
   boot: Configuration
-  /** The cluster's mode when this node joined. The replicated record has the current one. */
+  /**
+   * The cluster's mode at the time this node joined. The current mode is in the replicated cluster
+   * record.
+   */
   mode: string
   /**
-   * The other members that this node knew last. It accepts messages from them until its log contains the
-   * current members: after joining, and after its log or state was damaged.
+   * The other members, as this node last knew them. The node accepts messages from them while its
+   * log doesn't list the current members, which is the case after joining and after log or state
+   * corruption.
    */
   members: readonly MemberAddress[]
   /** True if this node knows that it was removed from the cluster. */
   removed: boolean
-  /** Set once this node has stepped aside, because the majority has another past. */
+  /** Set once this node has fenced itself because its history has diverged from the majority's. */
   diverged?: true
   /**
-   * Set with `diverged` if the cluster was recovered without this node: the last index of its log that the new cluster
-   * is known to have.
+   * The last index of this node's log that the new cluster is known to have. It is set, together
+   * with `diverged`, if the cluster was recovered without this node.
    */
   supersededAt?: number
-  /** Set on the node that has recovered this cluster: the last index that it had of the former cluster's log. */
+  /**
+   * The last index of the former cluster's log that this node had. It is set only on the node that
+   * recovered the cluster.
+   */
   recoveredAt?: number
-  /** True once the log has been written. If the log is missing later, this node's votes are lost. */
+  /**
+   * True once the log has been created. If the log is missing after that, this node has lost the
+   * record of its votes.
+   */
   started: boolean
-  /** Set while files of the former membership still have to be imported. With `after`, only those written after that log index. */
+  /**
+   * Set while files from the previous membership still have to be imported. If `after` is given,
+   * only files written after that log index are imported.
+   */
   pendingImport?: { from: string; under: string; after?: number }
 }
 
+/** The `raft/` directory of this node, and the membership that is stored in it. */
 export class MemberDir {
   readonly path: string
   #current: Membership
@@ -73,11 +87,13 @@ export class MemberDir {
   }
 
   /**
-   * Completes a change that a crash interrupted, then reads the membership. Without one it creates a cluster
-   * of one.
+   * Opens the directory and reads the membership, first completing any switch that a crash
+   * interrupted. If there is no membership, it creates a single-node cluster.
    *
-   * @throws DATA_LOSS if the membership is unreadable: with a guess this node might vote twice. Also if it is that of
-   * another peer id: the state gives no file to this one, so the node would free all its chunks
+   * @throws DATA_LOSS if the membership is unreadable, because guessing could make this node vote
+   *   twice
+   * @throws DATA_LOSS if the membership belongs to a different peer id. The state assigns no files
+   *   to this node's id, so the node would free all its chunks
    */
   static async open(
     path: string,
@@ -96,7 +112,8 @@ export class MemberDir {
       await syncDirectory(dirname(path))
       current = (await readMember(path))!
     } else {
-      // Discards an unfinished change. The caller that began it was never told that it succeeded.
+      // Discard an unfinished switch. This is safe because its caller was never told that it
+      // succeeded.
       await rm(aside, { recursive: true, force: true })
     }
     const member = peerOf(current.nodeId)
@@ -112,11 +129,15 @@ export class MemberDir {
     return new MemberDir(path, current)
   }
 
+  /** The current membership, as it is stored on disk. */
   get current(): Membership {
     return this.#current
   }
 
-  /** Creates an empty directory for the next membership. The caller may put a log and a state into it. */
+  /**
+   * Creates an empty directory for the next membership. The caller may put a log and a state into
+   * it.
+   */
   async prepare(): Promise<string> {
     const aside = `${this.path}.new`
     await rm(aside, { recursive: true, force: true })
@@ -125,7 +146,8 @@ export class MemberDir {
   }
 
   /**
-   * Replaces the current directory by the prepared one. No file in the current one may be open.
+   * Replaces the current directory with the prepared one. No file in the current directory may be
+   * open.
    *
    * @returns the path where the old directory is kept
    */
@@ -140,7 +162,7 @@ export class MemberDir {
     return kept
   }
 
-  /** The path where {@link adopt} would keep the current directory. */
+  /** Returns the path to which {@link adopt} would move the current directory. */
   async keepPath(): Promise<string> {
     const prefix = `${basename(this.path)}.${this.#current.clusterId}.`
     const names = await readdir(dirname(this.path))
@@ -150,7 +172,11 @@ export class MemberDir {
     return join(dirname(this.path), `${prefix}${Math.max(0, ...numbers) + 1}`)
   }
 
-  /** @throws DATA_LOSS if the log was deleted, because this node's votes are then unknown */
+  /**
+   * Checks that the Raft log still exists if it was ever created.
+   *
+   * @throws DATA_LOSS if the log was deleted, because it is then unknown how this node has voted
+   */
   async checkLog(): Promise<void> {
     if (!this.#current.started) return
     const names = await readdir(this.path)
@@ -160,7 +186,7 @@ export class MemberDir {
     })
   }
 
-  /** Changes fields of the current membership on disk. */
+  /** Updates fields of the current membership and saves it to disk if anything has changed. */
   async update(
     change: Partial<
       Pick<Membership, 'removed' | 'diverged' | 'supersededAt' | 'started' | 'members'>
@@ -171,6 +197,7 @@ export class MemberDir {
     await this.#write(next)
   }
 
+  /** Clears the pending import from the membership and saves it to disk. */
   async importDone(): Promise<void> {
     const { pendingImport: _, ...rest } = this.#current
     await this.#write(rest)
@@ -182,11 +209,12 @@ export class MemberDir {
   }
 }
 
+/** Generates a random cluster id: 16 bytes, encoded as base58. */
 export function newClusterId(): string {
   return base58btc.encode(randomBytes(CLUSTER_ID_BYTES)).slice(1)
 }
 
-/** The membership of a new cluster with this peer as its only member. */
+/** Returns the membership of a new cluster that has this peer as its only member. */
 export function foundingOf({ peerId, mode }: { peerId: string; mode: string }): Membership {
   const nodeId = nodeIdOf(peerId, 1)
   return {
@@ -203,21 +231,26 @@ export function foundingOf({ peerId, mode }: { peerId: string; mode: string }): 
 async function writeMember(path: string, membership: Membership): Promise<void> {
   const value = { format: MEMBER_FORMAT, ...membership }
   const text = `${JSON.stringify({ ...value, check: checkOf(value) }, undefined, 2)}\n`
-  // Written one after the other, so that a crash damages at most one of them.
+  // Write the files one after the other, so that a crash can corrupt at most one of them.
   await writeFileDurably(join(path, MEMBER_FILE), text)
   await writeFileDurably(join(path, COPY_FILE), text)
 }
 
-/** The checksum of a member file. It is checked first, so later formats must keep it. */
+/**
+ * Computes the checksum of a member file. It is verified before the format version is read, so
+ * future formats must keep this algorithm.
+ */
 export function checkOf(value: object): string {
   const digest = createHash('sha256').update(JSON.stringify(value)).digest('hex')
   return digest.slice(0, CHECK_CHARS)
 }
 
 /**
- * Reads `member.json`, or its copy if it is missing or damaged. The other file is then replaced.
+ * Reads `member.json`, falling back to its copy if it is missing or corrupt. If the two files
+ * differ, both are rewritten from the one that was used.
  *
- * @returns undefined if the directory doesn't exist, or is an unfinished `raft.new/`
+ * @returns the membership, or undefined if the directory doesn't exist or is an unfinished
+ *   `raft.new/`
  * @throws DATA_LOSS if neither file can be read
  */
 export async function readMember(
@@ -239,7 +272,7 @@ export async function readMember(
     if (membership === undefined)
       log?.warn(`${join(path, name)} is corrupt or was deleted; its copy is used instead`)
   }
-  // If this fails, for example on a full disk, one good file is still there.
+  // Ignore a failure, for example on a full disk, because one good file still exists.
   if (!isDeepStrictEqual(found, copy)) await writeMember(path, usable).catch(() => {})
   return usable
 }
@@ -256,7 +289,7 @@ async function foundIn(
   }
 }
 
-/** Undefined if the file doesn't exist. */
+/** Reads and validates one member file. Returns undefined if the file doesn't exist. */
 async function readMemberFile(file: string): Promise<Membership | undefined> {
   let text: string
   try {
@@ -314,8 +347,8 @@ function damaged(file: string, why: string, cause?: unknown): DpsError {
 }
 
 /**
- * Makes renames in the directory survive power loss. Some systems can't open directories; there this does
- * nothing.
+ * Syncs a directory, so that renames in it survive a power loss. It does nothing on systems that
+ * can't open directories.
  */
 async function syncDirectory(path: string): Promise<void> {
   const directory = await open(path, 'r').catch(() => undefined)

@@ -1,4 +1,4 @@
-/** Answers the requests of other members, and of nodes that want to join. */
+/** Handles requests from other members and from nodes that want to join. */
 
 import { createHash } from 'node:crypto'
 import { type Clock, DpsError, delay } from '../../base/index.js'
@@ -34,7 +34,10 @@ export interface MemberServerComponents {
 const POLL_MS = 50
 const POLLS_MAX = 200
 
-/** Answers the requests. */
+/**
+ * Serves the `join`, `probe` and `standing` methods of `/dps/cluster`, and decides which peers may
+ * call the protocol.
+ */
 export class MemberServer {
   readonly #components: MemberServerComponents
   readonly #gate: JoinGate
@@ -44,7 +47,7 @@ export class MemberServer {
     this.#gate = new JoinGate(components.clock)
   }
 
-  /** The handlers, for the server of the protocol. */
+  /** Returns the request handlers, keyed by method name, for the protocol's server. */
   handlers(): Record<string, (call: ClusterCall) => Promise<{ payload: Uint8Array }>> {
     const answer =
       (work: (call: ClusterCall) => Promise<Uint8Array>) => async (call: ClusterCall) => ({
@@ -57,14 +60,20 @@ export class MemberServer {
     }
   }
 
-  /** Checks the sender before the request is read. @throws PERMISSION_DENIED, RESOURCE_EXHAUSTED */
+  /**
+   * Authorizes the sender of a request before the request is read.
+   *
+   * @throws PERMISSION_DENIED if the sender is not a member and the method requires one
+   * @throws RESOURCE_EXHAUSTED if there have been too many join attempts
+   */
   admit({ peer, method }: { peer: string; method: string }): void {
     const { members, replica } = this.#components.membership
     if (method === CLUSTER_METHOD.join) {
       this.#gate.pass(peer)
       return
     }
-    // The members in memory follow the state a moment later, and this node may have the new keys by then.
+    // Check the state directly, because the in-memory member list lags behind it and this node may
+    // already have the new keys.
     const isLockedOut =
       method === CLUSTER_METHOD.historyKey &&
       replica !== undefined &&
@@ -82,8 +91,8 @@ export class MemberServer {
   }
 
   /**
-   * Handles the request of a node with an invitation token. Only the answer shows the sender anything of the
-   * cluster.
+   * Handles a join request from a node with an invitation token. The sender learns nothing about
+   * the cluster other than what is in the response.
    */
   async join({ peer, payload, signal }: ClusterCall): Promise<Uint8Array> {
     const { membership, metadata, log } = this.#components
@@ -128,7 +137,8 @@ export class MemberServer {
         },
       )
     }
-    // A node that has just left would be refused until the leader has revoked its credentials.
+    // Wait for a pending revocation: a node that has just left is rejected until the leader has
+    // revoked its credentials.
     for (let polls = 0; polls < POLLS_MAX && readNode(view, peer)?.revocation; polls++) {
       await delay(POLL_MS, { signal })
     }
@@ -136,7 +146,7 @@ export class MemberServer {
       {
         type: 'admitNode',
         invitationId: application.invitationId,
-        // The cluster knows only the hash. The secret itself must not get into the log.
+        // Send only the hash, because the secret itself must never be written to the log.
         secretHash: createHash('sha256').update(application.secret).digest(),
         peerId: peer,
         name: application.name,
@@ -148,7 +158,8 @@ export class MemberServer {
     const { capacityBytes, disk, prefersSpare } = application
     const others = membership.members.records.filter(({ peerId }) => peerId !== peer)
     const kind = prefersSpare && runsOnOneMachine(others) ? 'part-time' : application.kind
-    // Before the answer, so that the node is never treated as a full-time machine of its own.
+    // Record the node's machine and kind before responding, so that it is never treated as a
+    // separate full-time machine.
     const member = { peerId: peer, incarnation }
     if (disk !== undefined)
       await metadata.execute({ type: 'setNodeMachine', ...member, ...disk }, { signal })
@@ -164,12 +175,17 @@ export class MemberServer {
     })
   }
 
+  /** Handles a probe request by returning the encoded status of this node's replica. */
   async probe({ payload }: ClusterCall): Promise<Uint8Array> {
     const { clusterId } = decodeProbeRequest(payload)
     return encodeProbe(this.probeHere(clusterId))
   }
 
-  /** The state of this node's replica. @throws FAILED_PRECONDITION for another cluster */
+  /**
+   * Returns the status of this node's replica, as reported to other members.
+   *
+   * @throws FAILED_PRECONDITION if `clusterId` is not this node's cluster
+   */
   probeHere(clusterId: string): Probe {
     const { membership } = this.#components
     const { current } = membership
@@ -201,20 +217,26 @@ export class MemberServer {
     }
   }
 
+  /**
+   * Handles a peer's request to find out whether it is still a member, or whether its cluster was
+   * recovered without it.
+   */
   async standing({ peer, payload }: ClusterCall): Promise<Uint8Array> {
     const { membership } = this.#components
     const asked = decodeStandingRequest(payload)
     const { members, current, replica } = membership
     const { formerIds = [] } = (replica && readCluster(replica.machine)) ?? {}
-    // Only after `cluster recover`: a rebuild from a vault may be a rehearsal, beside which the former cluster continues.
-    // A recovery also leaves a record of each lost member, which remains if the node that recovered is replaced.
+    // Report the peer as superseded only after `cluster recover`. A rebuild from a vault may be a
+    // rehearsal, during which the former cluster keeps running. A recovery also leaves a record of
+    // each lost member, which survives even if the node that ran the recovery is replaced.
     const isLost = replica !== undefined && readNode(replica.machine, peer)?.state === 'removed'
     if ((current.recoveredAt !== undefined || isLost) && formerIds.includes(asked.clusterId)) {
       const supersededAt = formerIds.at(-1) === asked.clusterId ? (current.recoveredAt ?? 0) : 0
-      // `member` stays true, because release 0.2.0 would otherwise close its replica with the newer files.
+      // `member` stays true, because a peer that runs release 0.2.0 would otherwise close its
+      // replica, which has the newer files.
       return encodeStanding({ member: true, members: [], supersededAt })
     }
-    // This node knows nothing about other clusters, and answers a peer only about that peer.
+    // This node knows nothing about other clusters, and a peer may only ask about itself.
     if (asked.clusterId !== current.clusterId || peerOf(asked.nodeId) !== peer) {
       throw new DpsError('FAILED_PRECONDITION', `this node is in cluster ${current.clusterId}`)
     }
@@ -224,8 +246,8 @@ export class MemberServer {
 }
 
 /**
- * True if the node was a member of this cluster before, or its join was interrupted. The cluster then has its
- * files.
+ * Checks whether the applicant comes from this same cluster, because it was a member before or its
+ * join was interrupted. In that case, the cluster already has its files.
  */
 function isSame(cluster: { clusterId: string }, application: JoinApplication): boolean {
   return cluster.clusterId === application.fromClusterId

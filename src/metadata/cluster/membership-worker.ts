@@ -1,9 +1,10 @@
 /**
- * Runs on the leader. Changes Raft's configuration as the node records demand, and updates the state of each
- * node record to what the leader observes.
+ * The leader's membership worker. It reconciles the Raft configuration with the node records, and
+ * updates the state in each node record to match what the leader observes.
  *
- * All changes are proposals, so a node that is no longer the leader changes nothing. The worker runs after
- * each change, and regularly while there are other members. Each run takes at most one step.
+ * All changes are made through proposals, so a deposed leader can't change anything. The worker
+ * runs after every change, and periodically while there are other members. Each run makes at most
+ * one configuration change.
  */
 
 import {
@@ -24,7 +25,7 @@ import { type MemberFacts, type MembershipStep, nextStep } from './plan.js'
 
 export interface MembershipComponents {
   metadata: StateClient
-  /** The Raft runner of this node. Undefined while there is no replica. */
+  /** Returns this node's Raft runner, or undefined while there is no replica. */
   runner(): Pick<RaftRunner, 'id' | 'status' | 'proposeChange' | 'transfer'> | undefined
   clock: Clock
   timers: Timers
@@ -32,34 +33,59 @@ export interface MembershipComponents {
 }
 
 export interface MembershipInit {
-  /** Milliseconds between two checks while not all members are online. @default 1_000 */
+  /**
+   * Interval between checks while some members are not online, in milliseconds.
+   *
+   * @default 1_000
+   */
   checkMs?: number
-  /** A member is suspect after this many milliseconds of silence. @default 5_000 */
+  /**
+   * Time without contact after which a member is marked as suspect, in milliseconds.
+   *
+   * @default 5_000
+   */
   suspectAfterMs?: number
-  /** A member is offline after this many milliseconds of silence. @default 25_000 */
+  /**
+   * Time without contact after which a member is marked as offline, in milliseconds.
+   *
+   * @default 25_000
+   */
   offlineAfterMs?: number
-  /** A voter is replaced after being offline for this many milliseconds. @default 600_000 */
+  /**
+   * How long a voter may be offline before another member replaces it, in milliseconds.
+   *
+   * @default 600_000
+   */
   replaceAfterMs?: number
 }
 
-/** A learner that lags by at most this many entries can become a voter without delaying commits. */
+/**
+ * Maximum number of entries by which a learner may lag and still be promoted without delaying
+ * commits.
+ */
 const CAUGHT_UP_ENTRIES = 256
 /**
- * A member that was heard within this time counts as able to vote: heartbeats come many times a second. A
- * change that relies on a member that has just died could leave no majority.
+ * Maximum time since the last contact for a member to count as able to vote. It is short because
+ * heartbeats arrive many times a second, and a change that relies on a member that has just died
+ * could lose the quorum.
  */
 export const ALIVE_MS = 3_000
-/** Timeout of one proposal. The next check tries again. */
+/** Timeout for a single proposal. After a timeout, the next check retries. */
 const STEP_TIMEOUT_MS = 10_000
-/** Milliseconds until the next check while a learner is catching up. */
+/** Interval between checks while a learner is catching up. */
 const CATCHING_UP_MS = 200
 const PRUNE_EVERY_MS = 10 * 60_000
 /**
- * An admitted node that wasn't heard within this time has given up its join. A running node contacts the
- * leader within seconds, even while it is still receiving the state.
+ * Time after which an admitted node that has never made contact is assumed to have abandoned its
+ * join. A running node contacts the leader within seconds, even while it is still receiving the
+ * state.
  */
 const ARRIVAL_MS = 10 * 60_000
 
+/**
+ * Creates the worker that, while this node is the leader, tracks which members are online and adds,
+ * promotes, demotes and removes members according to their node records.
+ */
 export function membershipWorker(
   components: MembershipComponents,
   options: MembershipInit = {},
@@ -72,9 +98,11 @@ export function membershipWorker(
     replaceAfterMs: 600_000,
     ...options,
   }
-  /** Monotonic time since which this node is the leader and knows the member. */
+  /**
+   * For each member, the monotonic time since which this node has been observing it as the leader.
+   */
   const sinceMs = new Map<NodeId, number>()
-  /** The leader before this node became the leader. */
+  /** The member that was the leader before this node took over. */
   let formerLeader: NodeId | undefined
   let prunedAtMs = 0
   return new PacedWorker(components, (signal) => look(signal), {
@@ -83,7 +111,11 @@ export function membershipWorker(
     onError: (err) => log.debug({ err }, 'a check of the members failed and will be repeated'),
   })
 
-  /** @returns milliseconds until the next check, or undefined to check only after `wake` */
+  /**
+   * Runs one membership check.
+   *
+   * @returns the delay until the next check in milliseconds, or undefined to wait for `wake`
+   */
   async function look(signal: AbortSignal): Promise<number | undefined> {
     const runner = components.runner()
     const status = runner?.status()
@@ -96,10 +128,12 @@ export function membershipWorker(
     const { voters, learners } = status.configuration
     const members = new Set([...voters, ...learners])
     keepSince(members, (id) => {
-      // A follower hears only from its leader, so only for the former leader does earlier silence count.
+      // A follower hears only from its leader, so the time without contact before the election
+      // counts only for the former leader.
       return id === formerLeader ? nowMs - (status.heardMs.get(id) ?? 0) : nowMs
     })
-    // Silence counts only from the time when this node became the leader and the member had joined.
+    // Time without contact counts only from when this node became the leader or the member joined,
+    // whichever is later.
     const knownMs = (id: NodeId) => nowMs - (sinceMs.get(id) ?? nowMs)
     const silenceMs = (id: NodeId) =>
       id === runner.id
@@ -109,7 +143,7 @@ export function membershipWorker(
     const records = await listNodes(view, { signal })
     // The command that creates the cluster has not been applied yet.
     if (records.length === 0) return init.checkMs
-    // The state may contain a change of members slightly before the runner's status shows it.
+    // A membership change can reach the state slightly before it shows up in the runner's status.
     const isCurrent = status.applied >= view.appliedIndex
     if (await observe(records, { members, isCurrent, silenceMs, knownMs, signal })) {
       return 0
@@ -137,7 +171,7 @@ export function membershipWorker(
     }
     await stay(records, signal)
     await prune(nowMs, signal)
-    // Without other members nobody can go offline.
+    // Without other members, there is nobody who could go offline.
     if (members.size === 1) return PRUNE_EVERY_MS
     const isComing = [...members].some((id) => {
       const { online = false, caughtUp = false } = facts.get(id) ?? {}
@@ -150,7 +184,7 @@ export function membershipWorker(
       ({ state, leaving }) => state === 'removed' || (state === 'online' && !leaving),
     )
     if (!isCalm || [...facts.values()].some(({ online }) => !online)) return checkMs
-    // Nothing is to be done before a member can have become suspect.
+    // There is nothing to do until the earliest time at which a member could become suspect.
     return Math.max(checkMs, suspectAfterMs - Math.max(...[...members].map(silenceMs)))
   }
 
@@ -159,12 +193,17 @@ export function membershipWorker(
     for (const id of members) if (!sinceMs.has(id)) sinceMs.set(id, begunMs(id))
   }
 
-  /** @returns whether records changed, so that the caller must read them again */
+  /**
+   * Updates the node records to match the Raft configuration and the observed reachability of each
+   * member.
+   *
+   * @returns true if records have changed and the caller must read them again
+   */
   async function observe(
     records: readonly NodeRecord[],
     facts: {
       members: ReadonlySet<NodeId>
-      /** True if `members` is at least as new as the records. */
+      /** True if `members` is at least as recent as the records. */
       isCurrent: boolean
       silenceMs(id: NodeId): number
       knownMs(id: NodeId): number
@@ -181,8 +220,9 @@ export function membershipWorker(
       if (!members.has(id)) {
         if (!record.leaving) {
           if (record.state === 'joining') continue
-          // Its request to leave was cancelled after it had been removed from the configuration. The node may
-          // have deleted its votes, so it can't return with this id and must join again.
+          // The node's request to leave was cancelled after it had already been removed from the
+          // configuration. It may have deleted the record of its votes, so it can't return under
+          // this id and has to rejoin.
           const member = { peerId, incarnation }
           if (isUnseen(record)) await execute({ type: 'awaitNode', ...member }, signal)
           else if (facts.isCurrent) {
@@ -206,11 +246,12 @@ export function membershipWorker(
       }
       const state =
         silenceMs >= offlineAfterMs ? 'offline' : silenceMs >= suspectAfterMs ? 'suspect' : 'online'
-      // A new leader hasn't heard from anyone yet, so it must not mark a silent member as online.
+      // A new leader hasn't heard from anyone yet, so it must not mark a member as online before it
+      // does.
       const unsure = state === 'online' && facts.knownMs(id) <= silenceMs
       if (state === record.state || unsure) continue
-      // An offline member stays offline until it is heard again. A new leader would otherwise mark it as
-      // suspect.
+      // An offline member stays offline until it makes contact again. Otherwise a new leader would
+      // mark it as merely suspect.
       if (record.state === 'offline' && state === 'suspect') continue
       await execute({ type: 'observeNode', peerId, incarnation, state }, signal)
       log.info({ peer: peerId, silence_ms: Math.round(silenceMs) }, `the node is ${state}`)
@@ -242,7 +283,10 @@ export function membershipWorker(
     }
   }
 
-  /** If all members have asked to leave, the last one stays, so that other nodes can still join. */
+  /**
+   * Cancels the last member's request to leave if all members have asked to leave, so that other
+   * nodes can still join the cluster.
+   */
   async function stay(records: readonly NodeRecord[], signal: AbortSignal): Promise<void> {
     const [last, ...others] = records.filter(({ state }) => state !== 'removed')
     if (last === undefined || others.length > 0 || !last.leaving) return
@@ -269,7 +313,8 @@ export function membershipWorker(
     try {
       await components.metadata.execute(command, { signal, timeoutMs: STEP_TIMEOUT_MS })
     } catch (error) {
-      // Another command changed the member first. The next check sees the current state.
+      // NOT_FOUND means that another command changed the member first. The next check will see the
+      // current state.
       if (toDpsError(error).code !== 'NOT_FOUND') throw error
     }
   }

@@ -1,8 +1,21 @@
 /**
- * This node's current membership: its directory, its replica and the other members.
+ * Owns this node's current membership: its `raft/` directory, its replica and its list of members.
  *
- * The membership can be replaced while the node is running. For the code that uses the metadata client, the replica
- * is then missing for a moment.
+ * The replica can be closed and replaced while the node is running. That happens when the node
+ * joins, leaves or recovers a cluster, when corruption is detected in its state, and when a write
+ * fails because the disk is full or faulty. Users of the metadata client only notice that the
+ * replica is briefly unavailable. All operations that open, close or rewrite the membership files
+ * go through one serial queue, so they never race with each other. A queued operation that was
+ * triggered by a particular replica or membership first checks that it is still the current one.
+ *
+ * Automatic repair is deliberately cautious. A corrupt replica is reopened only if it can rebuild
+ * its state by itself or the other voters can elect a leader without it, and at most once per
+ * `HEAL_EVERY_MS`.
+ *
+ * Some facts are saved in `member.json` because they must survive the loss of the log, or a
+ * restart: who the other members are, that this node was removed, and that it has fenced itself. A
+ * removed node keeps its data but no longer opens its replica. A fenced node keeps its replica
+ * open, so that its files stay readable.
  */
 
 import { dirname } from 'node:path'
@@ -24,35 +37,47 @@ import { MemberDir, type Membership } from './member-dir.js'
 
 export interface ClusterMembershipComponents extends WorkerComponents {
   metadata: Pick<MetadataClient, 'onApplied' | 'replaceReplica'>
-  /** Both are kept up to date here, for the parts that read them. */
+  /** The shared member list. This class keeps it and `current` up to date for other components. */
   members: ClusterMembers
   current: CurrentReplica
   timers: Timers
   /** Creates a replica for the files in `path` without starting it. */
   makeReplica(membership: Membership, path: string): Replica
-  /** Tries to have so many bytes free. Returns whether there is more now. */
+  /**
+   * Tries to free up disk space until `neededBytes` are available. Returns whether any was gained.
+   */
   makeRoom?: ((neededBytes: number) => Promise<boolean>) | undefined
 }
 
-/** The longest time to wait for the only voter to become the leader. It only has to write one record. */
+/** Maximum time to wait for a sole voter to become the leader, which takes only one write. */
 const SETTLE_MS = 2_000
 
-/** Milliseconds between two attempts to reopen the replica after its disk was full or failed. */
+/** Delay between attempts to reopen the replica after its disk filled up or failed. */
 const REOPEN_MS = 2_000
-/** Free space that is needed to open the replica: LevelDB writes the logs of both databases to new tables. */
+/**
+ * Free space, in bytes, needed to open the replica. On opening, LevelDB converts the write-ahead
+ * logs of both databases into new tables.
+ */
 const REOPEN_FREE_BYTES = 32 * 2 ** 20
 
-/** If the state is damaged again within this time, the disk is probably broken and a person must check it. */
+/**
+ * Minimum interval between automatic repairs of the state. If it is corrupted again sooner, the
+ * disk is probably failing and the user needs to check it.
+ */
 const HEAL_EVERY_MS = 10 * 60_000
 
 export interface ClusterMembershipInit {
-  /** The path of the directory `raft/`. */
+  /** Path of the `raft/` directory. */
   path: string
   peerId: string
-  /** The mode of a cluster that this node creates. */
+  /** The mode to use if this node creates a new cluster. */
   mode: string
 }
 
+/**
+ * Opens, closes, repairs and replaces this node's replica, and keeps the member list in sync with
+ * it.
+ */
 export class ClusterMembership {
   readonly members: ClusterMembers
   readonly #components: ClusterMembershipComponents
@@ -60,17 +85,19 @@ export class ClusterMembership {
   readonly #log: Log
   readonly #listeners = new Set<() => void>()
   #dir: MemberDir | undefined
-  /** Operations on the membership's files (opening, closing, replacing) run one after the other. */
+  /** Serializes the operations on the membership's files: opening, closing and replacing. */
   readonly #moving = new SerialQueue()
   #unhook: (() => void)[] = []
   #refreshing: Promise<void> | undefined
   #stale = false
   #leaderlessSinceMs: number | undefined
-  /** The replica that has provided the current members from its log and state. */
+  /** The replica from whose log and state the current member list was read. */
   #informed: Replica | undefined
   #healedMs = Number.NEGATIVE_INFINITY
   #cancelReopen = () => {}
-  /** The error of the latest attempt to open the replica. Undefined if it succeeded. */
+  /**
+   * The error from the latest attempt to open the replica, or undefined if that attempt succeeded.
+   */
   failure: DpsError | undefined
 
   constructor(components: ClusterMembershipComponents, init: ClusterMembershipInit) {
@@ -80,7 +107,7 @@ export class ClusterMembership {
     this.members = components.members
   }
 
-  /** Reads which cluster this node is in. A node without a membership creates a cluster of its own. */
+  /** Loads this node's membership from disk. If there is none, it creates a single-node cluster. */
   async load(): Promise<void> {
     const { path, peerId, mode } = this.#init
     this.#dir ??= await MemberDir.open(path, { peerId, mode }, this.#log)
@@ -88,25 +115,39 @@ export class ClusterMembership {
     this.members.reset(removed ? [] : members)
   }
 
+  /**
+   * The directory that stores the membership.
+   *
+   * @throws UNAVAILABLE until {@link load} has completed
+   */
   get dir(): MemberDir {
     if (this.#dir === undefined) throw new DpsError('UNAVAILABLE', 'the cluster is starting')
     return this.#dir
   }
 
+  /**
+   * This node's current membership.
+   *
+   * @throws UNAVAILABLE until {@link load} has completed
+   */
   get current(): Membership {
     return this.dir.current
   }
 
-  /** Undefined while the replica is closed, and always on a node that was removed from its cluster. */
+  /**
+   * The open replica. It is undefined while the replica is closed, and always on a node that was
+   * removed from its cluster.
+   */
   get replica(): Replica | undefined {
     return this.#components.current.replica
   }
 
+  /** The Raft runner of the open replica, or undefined if there is none. */
   get runner(): RaftRunner | undefined {
     return this.replica?.runner
   }
 
-  /** The leader that this node follows. A replica that has stopped follows none. */
+  /** The leader that this node follows, or undefined if none is known or the replica has failed. */
   get leader(): NodeId | undefined {
     const status = this.status()
     return status?.state === 'failed' ? undefined : status?.leader
@@ -118,12 +159,15 @@ export class ClusterMembership {
     return this.#leaderlessSinceMs === undefined ? 0 : clock.monotonicMs() - this.#leaderlessSinceMs
   }
 
-  /** The status of the replica. Undefined without one. */
+  /** Returns the Raft status of the replica, or undefined if there is no replica. */
   status(): RunnerStatus | undefined {
     return this.replica?.runner.status()
   }
 
-  /** Opens the replica. Does nothing if it is open or if this node was removed from its cluster. */
+  /**
+   * Opens the replica. Does nothing if it is already open or this node was removed from its
+   * cluster.
+   */
   open(): Promise<void> {
     return this.#moving.run(() => this.#open())
   }
@@ -145,7 +189,8 @@ export class ClusterMembership {
     this.#components.current.replica = replica
     void replica.damaged.then(() => this.#heal(replica))
     void replica.runner.failed.then(async (error) => {
-      // Commands that free space must not wait longer than necessary.
+      // Free up space right away, so that commands that delete data don't wait longer than
+      // necessary.
       const hasRoom = await this.#components.makeRoom?.(1.25 * REOPEN_FREE_BYTES).catch(() => false)
       if (replica === this.replica) this.#reopenAfter(error, hasRoom ? 0 : REOPEN_MS)
     })
@@ -158,7 +203,10 @@ export class ClusterMembership {
     this.refresh()
   }
 
-  /** A replica that can't start because of corruption usually joins again. That is not possible without other members. */
+  /**
+   * Adds a hint about `salvage` to a corruption error if the error has no hint or there are no
+   * other members. The usual remedy is to rejoin the cluster, which a single node can't do.
+   */
   #withWayOut(error: DpsError): DpsError {
     const hasOthers = this.members.others().length > 0
     if (error.code !== 'DATA_LOSS' || (hasOthers && error.hint !== undefined)) return error
@@ -169,14 +217,17 @@ export class ClusterMembership {
     })
   }
 
-  /** Reopens a damaged replica, which then restores its state from its own checkpoint or from the leader. */
+  /**
+   * Reopens a corrupt replica, which then restores its state from its own checkpoint or from the
+   * leader.
+   */
   #heal(replica: Replica): Promise<void> {
     return this.#moving
       .run(async () => {
         const { voters } = this.members.configuration
         const others = voters.filter((id) => id !== this.current.nodeId)
-        // A replica that needs the leader's state may not vote until it has it, so the others must be able to elect
-        // a leader without it.
+        // A replica that needs the leader's state may not vote until it has received it, so the
+        // other voters must be able to elect a leader on their own.
         const canHeal = replica.canRebuildState || others.length >= majorityOf(voters.length)
         if (this.current.diverged || replica !== this.replica || !canHeal) return
         const { clock, timers } = this.#components
@@ -186,7 +237,7 @@ export class ClusterMembership {
           return
         }
         this.#healedMs = clock.monotonicMs()
-        // The new log may be empty. Until it contains the members again, use the current ones.
+        // The new log may be empty, so keep using the current members until it lists them again.
         this.members.setNamedByOthers(this.members.addresses())
         await this.#close()
         await this.#open()
@@ -198,9 +249,9 @@ export class ClusterMembership {
   }
 
   /**
-   * Reopens the replica after a disk error. A replica stops when a write fails, because it could otherwise
-   * acknowledge entries that it doesn't have. When the disk has free space again, a new replica opens the
-   * same files.
+   * Schedules the replica to be reopened after a disk error. A replica stops when a write fails,
+   * because it could otherwise acknowledge entries that it hasn't stored. Once the disk has free
+   * space again, a new replica opens the same files.
    */
   #reopenAfter(error: DpsError, delayMs = REOPEN_MS): void {
     if (error.code !== 'RESOURCE_EXHAUSTED' && error.code !== 'UNAVAILABLE') return
@@ -218,8 +269,8 @@ export class ClusterMembership {
   }
 
   /**
-   * Waits until the only voter of a cluster has become its leader, shortly after opening. Otherwise resolves
-   * at once.
+   * Waits, for at most `SETTLE_MS`, until this node has elected itself if it is the only voter. In
+   * all other cases it does not wait for an election.
    */
   async settled(): Promise<void> {
     const isSettled = () => {
@@ -239,18 +290,19 @@ export class ClusterMembership {
         const off = this.onChange(() => isSettled() && end())
         const cancel = timers.after(SETTLE_MS, end)
       })
-    // The members saved on disk may be older than the state.
+    // The member list that was saved on disk may be older than the state.
     if (this.status()?.leader !== undefined) await this.refreshed()
   }
 
-  /** Closes the replica. {@link open} opens it again. */
+  /** Closes the replica. Call {@link open} to reopen it. */
   close(): Promise<void> {
     this.#cancelReopen()
     return this.#moving.run(() => this.#close())
   }
 
   async #close(): Promise<void> {
-    // Also without a replica: the last attempt to reopen it may have failed and planned another one.
+    // Cancel even if there is no replica, because a failed attempt to reopen it may have scheduled
+    // another.
     this.#cancelReopen()
     const replica = this.replica
     if (replica === undefined) return
@@ -262,11 +314,11 @@ export class ClusterMembership {
   }
 
   /**
-   * Replaces the current membership by another one. The replica is closed meanwhile. If this fails, the
-   * current membership stays.
+   * Replaces the current membership with a new one. The replica is closed during the switch. If the
+   * switch fails, the current membership is kept.
    *
-   * @param make returns the new membership; it may put a log and a state into the directory `to`
-   * @returns the path where the former membership is kept
+   * @param make returns the new membership, and may put a log and a state into the directory `to`
+   * @returns the path where the previous membership's directory is kept
    */
   swap(make: (to: string) => Promise<Membership>): Promise<string> {
     return this.#moving.run(async () => {
@@ -284,10 +336,11 @@ export class ClusterMembership {
   }
 
   /**
-   * Records that this node was removed from its cluster. It keeps its data until the user decides what to do.
+   * Records that this node was removed from its cluster and closes the replica. The node keeps its
+   * data until the user decides what to do.
    *
-   * @param known the membership that was reported as removed. If this node has another one by now, nothing
-   * happens
+   * @param known the membership that was reported as removed. The call does nothing if this node
+   *   has since switched to another one
    */
   setRemoved(known: Membership): Promise<void> {
     return this.#moving.run(async () => {
@@ -305,10 +358,11 @@ export class ClusterMembership {
   }
 
   /**
-   * Fences this node, because its cluster was recovered without it. The replica stays readable, but never leads or votes
-   * again, so changes and background tasks stop.
+   * Fences this node because its cluster was recovered without it. The replica stays readable but
+   * never leads or votes again, so changes and background tasks stop.
    *
-   * @param known the membership that was reported as superseded. If this node has another one by now, nothing happens
+   * @param known the membership that was reported as superseded. The call does nothing if this node
+   *   has since switched to another one
    * @param supersededAt the last index of this node's log that the new cluster is known to have
    */
   setSuperseded(known: Membership, supersededAt: number): Promise<void> {
@@ -329,8 +383,10 @@ export class ClusterMembership {
   }
 
   /**
-   * The listener runs when the role, the leader, the configuration or a node record changes. @returns removes
-   * it
+   * Registers a listener that is called when the role, leader, configuration or a node record
+   * changes.
+   *
+   * @returns a function that removes the listener
    */
   onChange(listener: () => void): () => void {
     this.#listeners.add(listener)
@@ -348,7 +404,10 @@ export class ClusterMembership {
     this.#notify()
   }
 
-  /** Reads the node records again. Calls during a refresh are combined into one more. */
+  /**
+   * Reloads the node records in the background. Calls made during a reload are coalesced into one
+   * additional reload.
+   */
   refresh(): void {
     this.#stale = true
     this.#refreshing ??= this.#refreshAll().finally(() => {
@@ -356,7 +415,10 @@ export class ClusterMembership {
     })
   }
 
-  /** Resolves when the records in memory are at least as new as the state at the time of the call. */
+  /**
+   * Reloads the node records, and resolves once they are at least as recent as the state was at the
+   * time of the call.
+   */
   async refreshed(): Promise<void> {
     this.refresh()
     await this.#refreshing
@@ -379,7 +441,7 @@ export class ClusterMembership {
     this.members.setRecords(records)
     const { nodeId } = this.current
     const isIn = records.some((node) => nodeIdOf(node.peerId, node.incarnation) === nodeId)
-    // From now on the log itself contains the members.
+    // The log now lists the members, so the list that other nodes provided is no longer needed.
     if (isIn && this.status()?.leader !== undefined) {
       this.members.setNamedByOthers([])
       this.#informed = replica
@@ -389,8 +451,8 @@ export class ClusterMembership {
   }
 
   /**
-   * Saves the other members on disk. If the log or state is damaged later, this node needs the list to accept
-   * messages from them.
+   * Saves the list of other members to disk. If the log or state is corrupted later, this node
+   * needs the list to accept messages from them.
    */
   #saveMembers(): void {
     const replica = this.replica
@@ -404,8 +466,8 @@ export class ClusterMembership {
   }
 
   /**
-   * Records that this node has stepped aside. After a restart it might not see the difference any more, and
-   * would let the leader replace its state.
+   * Saves the fact that this node has fenced itself. After a restart, it might no longer detect the
+   * divergence, and would let the leader overwrite its state.
    */
   #saveDivergence(): void {
     const replica = this.replica

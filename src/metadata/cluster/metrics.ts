@@ -1,8 +1,12 @@
-/** Metrics of this node's cluster. They are computed when they are read and add no cost to commands. */
+/** Metrics for this node's cluster. They are computed on collection and add no cost to commands. */
 import type { Metrics } from '../../observability/index.js'
 import type { ClusterMembership } from './membership.js'
 import { roleOf } from './status.js'
 
+/**
+ * Registers the gauges for the number of members, the presence of a leader and the applied log
+ * index. Does nothing if `metrics` is undefined.
+ */
 export function measureCluster(
   metrics: Pick<Metrics, 'gauge'> | undefined,
   membership: ClusterMembership,

@@ -1,5 +1,22 @@
 /**
- * Replaces this node's membership: joining a cluster, leaving it, and recovering after a majority was lost.
+ * Moves this node from one cluster to another: joining, leaving, recovering after a loss of quorum,
+ * and rebuilding from a saved history.
+ *
+ * Every node is always in exactly one cluster, so each of these operations ends the same way. It
+ * prepares a new membership and switches to it with `ClusterMembership.swap`, which is crash-safe
+ * and keeps the previous `raft/` directory on disk. Only one move runs at a time, and a concurrent
+ * one fails with ABORTED.
+ *
+ * A move must not lose files without the user's consent, because a node frees the chunks that its
+ * new cluster doesn't reference. A node with files of its own can join an unrelated cluster only if
+ * it imports them. The check is repeated once the replica is closed, since files can arrive while
+ * the request is in flight. A superseded node must import the files that it received after its
+ * cluster was recovered elsewhere. Leaving requires `force` if this node has the only copy of any
+ * file.
+ *
+ * Moves are designed to be repeated after an interruption. A join can be retried with the same
+ * token, and a pending import is recorded in the membership, so that the upkeep tasks resume it
+ * after a restart.
  */
 
 import {
@@ -59,7 +76,10 @@ export interface MovesComponents {
   clock: Clock
   timers: Timers
   log: Log
-  /** Whether disk members will follow this node into a cluster, even if they are not in its present one. */
+  /**
+   * Returns whether disk members will follow this node into a new cluster, even if they are not
+   * part of its current one.
+   */
   hasProtectedDisks?: (() => boolean) | undefined
 }
 
@@ -67,30 +87,33 @@ export interface MovesInit {
   peerId: string
   name: string
   zone: string
-  /** The mode of a cluster that this node creates. */
+  /** The mode to use if this node creates a new cluster. */
   mode: string
-  /** Set if this node is the member of one disk. */
+  /** The disk that this node represents, if it is a disk member. */
   disk?: DiskOfMachine | undefined
 }
 
-/** The options with which a node joins. */
+/** Options for joining a cluster. */
 export interface JoinOptions extends Pick<NodeChanges, 'kind' | 'capacityBytes'> {
   /** The folder into which the node's own files are imported. */
   importUnder?: string
-  /** Joins as a spare, instead of as `kind`, if the drive runs on a single machine. */
+  /**
+   * If true and the drive runs on a single machine, the node joins as a spare, regardless of
+   * `kind`.
+   */
   prefersSpare?: boolean
 }
 
 /**
- * Milliseconds to wait until a new member has everything that was committed when it joined. Later it
- * continues in the background.
+ * Maximum time to wait for a new member to receive everything that was committed when it joined.
+ * After that, it continues to catch up in the background.
  */
 const CATCH_UP_MS = 60_000
 const LEAVE_TIMEOUT_MS = 60_000
 const POLL_MS = 100
 /**
- * Errors with which a member refuses the join for the whole cluster. After other errors another member may
- * accept it.
+ * Error codes with which a member rejects a join on behalf of the whole cluster. After any other
+ * error, a different member may still accept it.
  */
 const FINAL: ReadonlySet<string> = new Set([
   'PERMISSION_DENIED',
@@ -99,6 +122,10 @@ const FINAL: ReadonlySet<string> = new Set([
   'INVALID_ARGUMENT',
 ])
 
+/**
+ * Runs the operations that replace this node's membership (join, leave, recover and rebuild), one
+ * at a time.
+ */
 export class ClusterMoves {
   readonly #components: MovesComponents
   readonly #init: MovesInit
@@ -110,7 +137,7 @@ export class ClusterMoves {
     this.#init = init
   }
 
-  /** True while this node changes from one membership to another. */
+  /** True while this node is switching from one membership to another. */
   get isMoving(): boolean {
     return this.#moving !== undefined
   }
@@ -130,14 +157,14 @@ export class ClusterMoves {
   }
 
   /**
-   * Joins a cluster. After an interruption it can be repeated with the same token, as long as the token is
-   * valid.
+   * Joins the cluster that issued the invitation token `text`. An interrupted join can be repeated
+   * with the same token for as long as the token is valid.
    */
   async join(text: string, options: AbortOptions & JoinOptions = {}): Promise<JoinOutcome> {
     const token = decodeToken(text)
     const under = options.importUnder
     if (under !== undefined) namesOfPath(under)
-    // The members of its disks are full-time, and would get most of the votes.
+    // This machine's disk members are full-time, so they would get most of the votes.
     const hasDisks = this.#components.hasProtectedDisks?.() === true
     if (hasDisks && options.kind === 'part-time') {
       throw new DpsError('FAILED_PRECONDITION', "a machine with protected disks can't be a spare", {
@@ -147,7 +174,8 @@ export class ClusterMoves {
     const choices = hasDisks ? { ...options, prefersSpare: false } : options
     const outcome = await this.#alone('join', () => this.#join(token, under, choices))
     if (under === undefined || !outcome.caughtUp) return outcome
-    // The new cluster doesn't know the admin who has asked for the move.
+    // Import as the node itself, because the new cluster doesn't know the admin who requested the
+    // join.
     const asNode = { ...options, caller: undefined }
     return { ...outcome, imported: await this.resume(asNode) }
   }
@@ -162,7 +190,7 @@ export class ClusterMoves {
     const known = membership.current
     const isDiverged = membership.status()?.diverged && known.supersededAt === undefined
     if (isDiverged) throw diverged()
-    // Only the node that has recovered knows the index. Others answer 0.
+    // Only the node that ran the recovery knows the index. Other members respond with 0.
     const after =
       known.supersededAt ||
       ((await this.#askWhetherSuperseded(token, options)) ?? known.supersededAt)
@@ -170,8 +198,8 @@ export class ClusterMoves {
     if (known.clusterId === clusterId && !known.removed) {
       const isLed = membership.status()?.leader !== undefined
       if (isLed || (await this.#isStillMember(token, options))) {
-        // The join was repeated because the first answer was lost, or because this node had lost contact with
-        // the other members. It accepts messages from them again now.
+        // The join is being repeated because the first response was lost, or because this node had
+        // lost contact with the other members. It now accepts their messages again.
         const caughtUp = await this.#caughtUp(options)
         return { clusterId, caughtUp, imported: 0, keptAside: '' }
       }
@@ -179,7 +207,7 @@ export class ClusterMoves {
     }
     const { current } = membership
     const machine = membership.replica?.machine
-    // Set if this node was removed from a former cluster before its import was complete.
+    // This is set if the node was removed from a previous cluster before its import had finished.
     const { pendingImport } = current
     const hasFiles = pendingImport !== undefined || (machine !== undefined && holdsFiles(machine))
     const hasPins = machine !== undefined && (await holdsPins(machine))
@@ -219,7 +247,8 @@ export class ClusterMoves {
       options,
     )
     const keptAside = await membership.swap(async () => {
-      // Checked again now that the replica is closed: files may have been added since the request.
+      // Check again now that the replica is closed, because files may have been added since the
+      // request.
       const holds = hasFiles || (!current.removed && (await this.#holdsFiles(options)))
       if (holds && !bound && under === undefined) {
         throw new DpsError(
@@ -231,7 +260,7 @@ export class ClusterMoves {
         )
       }
       const from = pendingImport?.from ?? (await membership.dir.keepPath())
-      // Pins need no path, so they are imported even if nobody has named one.
+      // Pins have no path, so they are imported even if no import folder was given.
       const pinsOnly = hasPins && { from, under: '/' }
       const imports =
         under === undefined
@@ -253,10 +282,12 @@ export class ClusterMoves {
   }
 
   /**
-   * Asks the members in a token whether their cluster has replaced this node's, which it may not have learnt yet. If so,
-   * it fences this node, so that no file arrives after the check.
+   * Asks the members listed in a token whether their cluster has superseded this node's cluster,
+   * which this node may not know yet. If it has, this node is fenced, so that no more files can
+   * arrive after the check.
    *
-   * @returns the last log index that they are known to have, or undefined if this node is not superseded
+   * @returns the last log index that the new cluster is known to have, or undefined if this node is
+   *   not superseded
    */
   async #askWhetherSuperseded(token: Token, options: AbortOptions): Promise<number | undefined> {
     const { membership, network, client } = this.#components
@@ -276,11 +307,11 @@ export class ClusterMoves {
   }
 
   /**
-   * Makes sure that a superseded node loses none of the files that it got after the recovery, because joining frees them.
-   * A disk member leaves that decision to its host, which joins first.
+   * Checks that a superseded node won't lose any files that it received after the recovery, since
+   * joining frees their chunks. A disk member leaves this check to its host, which joins first.
    *
    * @param after the last log index that the recovered cluster is known to have
-   * @throws FAILED_PRECONDITION if there are such files, and they are not all imported
+   * @throws FAILED_PRECONDITION if there are such files and not all of them will be imported
    */
   async #checkNewerFiles(
     after: number,
@@ -314,7 +345,7 @@ export class ClusterMoves {
         })
   }
 
-  /** Whether the namespace of the closed replica has files. */
+  /** Checks whether the namespace contains any files. The replica must be closed. */
   async #holdsFiles(options: AbortOptions): Promise<boolean> {
     const { path, current } = this.#components.membership.dir
     const source = { log: path, state: path, boot: current.boot }
@@ -326,7 +357,10 @@ export class ClusterMoves {
     }
   }
 
-  /** Asks the members in the token, one after the other, until one answers. */
+  /**
+   * Sends the join request to each member listed in the token, in turn, until one admits this node
+   * or rejects it for the whole cluster.
+   */
   async #requestAdmission(
     application: JoinApplication,
     token: Token,
@@ -363,7 +397,7 @@ export class ClusterMoves {
     })
   }
 
-  /** The other members in a token, with their addresses. */
+  /** Returns the addresses of the other members listed in a token, keyed by peer id. */
   #peersIn({ addrs }: Token): Map<string, string[]> {
     const peers = new Map<string, string[]>()
     for (const addr of addrs) {
@@ -375,10 +409,10 @@ export class ClusterMoves {
   }
 
   /**
-   * Asks the members, including those that only the token names, and learns the addresses of all members from
-   * them.
+   * Asks the known members, and those listed in the token, whether this node is still a member. It
+   * also learns the addresses of all members from their responses.
    *
-   * @throws UNAVAILABLE if no member answers
+   * @throws UNAVAILABLE if no member responds
    */
   async #isStillMember(token: Token, options: AbortOptions): Promise<boolean> {
     const { membership, network, client } = this.#components
@@ -420,7 +454,12 @@ export class ClusterMoves {
     }
   }
 
-  /** Imports the files of the former membership if that is still to be done. @returns the number of files */
+  /**
+   * Imports the files from the previous membership, if that is still pending. Concurrent calls
+   * share one import.
+   *
+   * @returns the number of imported files
+   */
   resume(options: AbortOptions = {}): Promise<number> {
     const { peerId } = this.#init
     this.#resuming ??= importFormerFiles(this.#components, peerId, options).finally(() => {
@@ -430,8 +469,11 @@ export class ClusterMoves {
   }
 
   /**
-   * @param options.force leaves even if this node has the only copies of files, and without the consent of a
-   * cluster that has no leader. Without it such a node stays, and the outcome gives the reason
+   * Leaves the cluster and continues as a new single-node cluster.
+   *
+   * @param options.force leaves even if this node has the only copy of some files, or if the
+   *   cluster has no leader to approve it. Without `force`, the node stays, and the outcome or the
+   *   error gives the reason
    */
   leave(options: AbortOptions & { force?: boolean } = {}): Promise<LeaveOutcome> {
     return this.#alone('leave', () => this.#leave(options))
@@ -470,7 +512,8 @@ export class ClusterMoves {
       else if (options.force !== true) throw noLeaderToLeave()
     }
     const founding = foundingOf({ peerId: this.#init.peerId, mode: this.#init.mode })
-    // Files whose import was not finished exist only on this node.
+    // Keep the pending import, because files that have not been imported yet exist only on this
+    // node.
     const { pendingImport } = membership.current
     const keptAside = await membership.swap(async () => ({
       ...founding,
@@ -497,7 +540,10 @@ export class ClusterMoves {
     await this.#untilOut(others, options)
   }
 
-  /** Whether another member confirms the removal. This node itself may no longer be informed. */
+  /**
+   * Asks the other members whether this node has been removed. The local log can't be relied on,
+   * because the leader may have stopped sending it entries.
+   */
   async #isOut(others: readonly string[], options: AbortOptions): Promise<boolean> {
     const { membership, client } = this.#components
     if (client === undefined) throw noNetwork()
@@ -534,14 +580,20 @@ export class ClusterMoves {
     }
   }
 
+  /**
+   * Recovers from a permanent loss of quorum by starting a new single-node cluster from this node's
+   * log and state. Without `force`, it only reports what would be lost.
+   */
   recover(options: AbortOptions & { force: boolean }): Promise<RecoverOutcome> {
     return this.#alone('recover', () => this.#recover(options))
   }
 
   /**
-   * Replaces this node's empty cluster of one by a cluster with the paths of a saved history.
+   * Replaces this node's empty single-node cluster with one that contains the paths from a saved
+   * history. If it throws one of these errors, nothing has changed.
    *
-   * @throws FAILED_PRECONDITION, and DATA_LOSS if the file is damaged. Then nothing has changed
+   * @throws FAILED_PRECONDITION, for example if this node has files or other members
+   * @throws DATA_LOSS if the history file is corrupt
    */
   rebuild(history: SavedHistory, options: AbortOptions = {}): Promise<RebuildOutcome> {
     const source = { history, holdsFilesNow: () => this.#holdsFiles(options) }

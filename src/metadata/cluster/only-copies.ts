@@ -1,4 +1,4 @@
-/** Finds the files that the cluster can't read any more if one node leaves. */
+/** Finds the files that would become unreadable if a node left the cluster. */
 import type { AbortOptions } from '../../base/index.js'
 import { cidOfBytes, formatCid } from '../../content/index.js'
 import {
@@ -18,20 +18,25 @@ import { clusterPins, ROOT_DIRECTORY } from '../namespace/index.js'
 import { folderVaultsOf } from '../vaults/index.js'
 
 export interface OnlyCopies {
-  /** The number of current files, past versions and pins. */
+  /** Number of affected current files, earlier versions and pins. */
   onlyCopies: number
-  /** The names of the first {@link NAMED_MAX}, current files first: `/a`, `/a (earlier version)`, or a CID. */
+  /**
+   * Names of the first {@link NAMED_MAX} affected items, with current files first. A name has the
+   * form `/a` or `/a (earlier version)`, or is a CID.
+   */
   names: string[]
 }
 
-/** The number of names that fit into one line of a message. */
+/** Number of example names that a one-line message includes. */
 export const EXAMPLES = 5
 const NAMED_MAX = 1000
 const SUFFIXES = { file: '', version: ' (earlier version)', removed: ' (in the trash)', pin: '' }
 
 /**
- * Includes the cold files in vaults that are folders of the node. Reads all entries and past versions, unless there is no
- * such file and the other members have all contents of the node.
+ * Finds the files, earlier versions and pins that can't be read without a node, including cold
+ * files in vaults that are stored in folders on that node. It scans all entries and earlier
+ * versions, unless a quick check shows that there are no such cold files and that other members
+ * have a copy of everything on the node.
  *
  * @param options.disks the peer ids of the node's disk members, if they leave with it
  */
@@ -64,7 +69,10 @@ export async function onlyCopiesOf(
   return { onlyCopies, names: [...current, ...others].slice(0, NAMED_MAX) }
 }
 
-/** The current files for which a condition holds. `paths` has the first {@link EXAMPLES}. Reads all entries. */
+/**
+ * Counts the current files that match a predicate, and returns the paths of the first
+ * {@link EXAMPLES}. It scans all entries.
+ */
 export async function countFiles(
   view: View,
   isCounted: (file: KeptFile) => boolean,
@@ -78,7 +86,10 @@ export async function countFiles(
   return found
 }
 
-/** Counts the current files that can't be read from these members alone. Cold files don't count. Reads all entries. */
+/**
+ * Counts the current files that can't be read from the given members alone, ignoring cold files. It
+ * scans all entries.
+ */
 export function filesMissingFrom(
   view: View,
   peerIds: readonly string[],
@@ -99,8 +110,9 @@ async function hasOnlyCopy(view: View, peerId: string, options: AbortOptions): P
 }
 
 /**
- * Whether a file can be read with the node and not without it: from all members, or from those that are online now.
- * Extents still name former members as holders, but their bytes don't count.
+ * Checks whether a file is readable with the given node but not without it. It checks twice: once
+ * against all members, and once against only those that are online now. Copies on former members
+ * don't count, even though extents still list them as holders.
  */
 export function isOnlyCopy(
   state: Getter,
@@ -108,7 +120,7 @@ export function isOnlyCopy(
   fileId: FileId,
 ): boolean {
   const own = [node].flat()
-  // Nodes have no record before the cluster has its own.
+  // Nodes have no records until the cluster record has been created.
   const stateOf = (each: string) => readNode(state, each)?.state ?? 'online'
   const isMember = (each: string) => own.includes(each) || stateOf(each) !== 'removed'
   const isOnline = (each: string) => stateOf(each) !== 'removed' && stateOf(each) !== 'offline'

@@ -1,6 +1,7 @@
 /**
- * Builds the best state that a salvage can get if the state is corrupt and has no usable checkpoint. The result may list
- * deleted files and miss new ones, so it is only good for copying files out. No replica ever runs on it.
+ * Builds a best-effort state for `salvage` when the state is corrupt and has no usable checkpoint.
+ * The result may list deleted files and miss new ones, so it is only suitable for copying files
+ * out. No replica ever runs on it.
  */
 import { join } from 'node:path'
 import { batches, DpsError, toDpsError } from '../../base/index.js'
@@ -27,26 +28,27 @@ import { directoryKey, pathAt } from '../namespace/index.js'
 import { PAGES_DIRECTORY, PageStore } from '../replica/index.js'
 
 const ROWS_AT_ONCE = 1000
-/** The number of folders that a report names. */
+/** Maximum number of folders that a report lists. */
 const FOLDERS_MAX = 20
 const EVERYTHING = { first: Buffer.from(STATE_RANGE.gte), last: Buffer.from(STATE_RANGE.lt) }
 
 export interface PatchInit {
-  /** The directory `raft/` of the node, which is only read. */
+  /** Path of the node's `raft/` directory. It is never written to. */
   raft: string
-  /** A copy of the folder of its state. It need not exist. */
+  /** Path of a copy of the node's state directory. It does not have to exist. */
   state: string
-  /** A new folder. It gets the result as generation 0. */
+  /** Path of a new directory, to which the result is written as generation 0. */
   to: string
   boot: Configuration
   keys(): HistoryKeys
 }
 
 /**
- * Copies the readable rows of a state, and fills the ranges that are lost from the newest sealed state of the history.
+ * Copies the readable rows of a corrupt state, and fills the lost key ranges from the newest sealed
+ * state in the history.
  *
- * @returns what was lost. Without any ranges, the result is an earlier state without holes
- * @throws DATA_LOSS if neither has any rows
+ * @returns what was lost. If it contains no ranges, the result is an earlier but complete state
+ * @throws DATA_LOSS if neither the state nor the history has any readable rows
  */
 export async function patchState({ raft, state, to, boot, keys }: PatchInit): Promise<Losses> {
   const losses: Losses = { ranges: [], logs: [] }
@@ -72,7 +74,12 @@ export async function patchState({ raft, state, to, boot, keys }: PatchInit): Pr
   }
 }
 
-/** @returns the number of rows that were added. A history that is corrupt too adds what it can */
+/**
+ * Fills the lost key ranges with rows from the newest sealed state. If the history is corrupt too,
+ * it adds as many rows as it can read.
+ *
+ * @returns the number of rows added
+ */
 async function addSealedRows(
   store: StateGeneration,
   { ranges }: Losses,
@@ -103,10 +110,14 @@ async function addSealedRows(
   return rows
 }
 
-/** The paths of the folders that have entries in these ranges. After the first few, the last item stands for the others. */
+/**
+ * Returns the paths of the folders that have entries in the given key ranges. If there are more
+ * than `FOLDERS_MAX`, a final item, "other folders", stands for the rest.
+ */
 export async function foldersIn(view: View, ranges: Losses['ranges']): Promise<string[]> {
   const entries = rangeOf(PREFIX.entries)
-  // An entry's key has the number of its folder after the prefix. The bounds of a range may be shorter.
+  // An entry's key contains its folder's id right after the prefix. Range bounds may be shorter, so
+  // pad them.
   const folderOf = (key: Uint8Array) =>
     Math.min(Number.MAX_SAFE_INTEGER - 1, readU64(Buffer.concat([key], 10), PREFIX.entries.length))
   const paths = new Set<string>()

@@ -1,9 +1,10 @@
 /**
- * Decides which members should vote, and which change the leader's worker makes next. Pure.
+ * Decides which members should be voters, and which configuration change the leader makes next. All
+ * functions are pure.
  *
- * The node records say which members the cluster should have, and Raft's configuration says which it has.
- * Each step brings the configuration closer to the records, one change at a time. A step after which no
- * majority of the voters could be reached is never taken.
+ * The node records describe the members that the cluster should have, and the Raft configuration
+ * describes those that it has. Each step moves the configuration closer to the records, one change
+ * at a time. A step that would leave no reachable majority of voters is never taken.
  */
 
 import { majorityOf } from '../../base/index.js'
@@ -13,40 +14,43 @@ import { diskMembersOf, machineOf } from '../members/index.js'
 
 export type MembershipStep =
   | { kind: 'addLearner' | 'promote' | 'demote' | 'remove'; id: NodeId }
-  /** Another node must become the leader before this one can be demoted or removed. */
+  /** Transfers the leadership, which must happen before this node can be demoted or removed. */
   | { kind: 'transfer'; target: NodeId }
 
 /** Facts about a member that only the leader knows. */
 export interface MemberFacts {
-  /** It answered recently. */
+  /** True if the member has responded recently. */
   online: boolean
-  /** It has nearly all committed entries, so it wouldn't delay commits as a voter. */
+  /**
+   * True if the member has nearly all committed entries, so that it wouldn't delay commits as a
+   * voter.
+   */
   caughtUp: boolean
 }
 
 export interface PlanInput {
   self: NodeId
   configuration: Configuration
-  /** All records, including those in state `removed`. */
+  /** All node records, including those in the `removed` state. */
   records: readonly NodeRecord[]
-  /** By Raft id, for the members in the configuration. */
+  /** What the leader knows about each member of the configuration, keyed by Raft id. */
   facts: ReadonlyMap<NodeId, MemberFacts>
-  /** By the same clock as `stateSinceMs`. */
+  /** The current time, on the same clock as `stateSinceMs` in the records. */
   nowMs: number
-  /** A voter that is offline for this many milliseconds is replaced. */
+  /** How long a voter may be offline before it is replaced, in milliseconds. */
   replaceAfterMs: number
 }
 
 /**
- * The number of voters for a number of members. Two voters don't survive a failure, but one of two wouldn't
- * either.
+ * Returns how many voters a cluster with this many members should have. With two members, both
+ * vote: two voters can't tolerate a failure, but neither could a single one.
  */
 export function votersWanted(members: number): number {
   if (members <= 2) return members
   return members <= 4 ? 3 : 5
 }
 
-/** Whether a majority of `voters` is in `online`. */
+/** Checks whether a majority of `voters` is in `online`. */
 export function hasMajority(voters: readonly NodeId[], online: ReadonlySet<NodeId>): boolean {
   return voters.filter((id) => online.has(id)).length >= majorityOf(voters.length)
 }
@@ -54,14 +58,16 @@ export function hasMajority(voters: readonly NodeId[], online: ReadonlySet<NodeI
 interface Candidate {
   id: NodeId
   zone: string
-  /** The peer id of its machine's host. */
+  /** Peer id of the host member of the candidate's machine. */
   machine: string
   isVoter: boolean
   isPinned: boolean
   joinedAtMs: number
 }
 
-/** The next step, or undefined if nothing is to be done or can be done now. */
+/**
+ * Returns the next membership change, or undefined if none is needed or none is currently possible.
+ */
 export function nextStep(input: PlanInput): MembershipStep | undefined {
   const { configuration, records, self } = input
   const { voters } = configuration
@@ -79,7 +85,7 @@ export function nextStep(input: PlanInput): MembershipStep | undefined {
   for (const id of staying.keys()) {
     if (!members.includes(id)) steps.push({ kind: 'addLearner', id })
   }
-  // Members that don't answer are removed first, because they only increase the majority that is needed.
+  // Remove unreachable members first, because all they do is increase the size of the quorum.
   for (const id of members) {
     if (!staying.has(id) && dead(id)) steps.push({ kind: 'remove', id })
   }
@@ -99,8 +105,10 @@ export function nextStep(input: PlanInput): MembershipStep | undefined {
 }
 
 /**
- * Passes the leadership to a full-time node: a witness may be a slow machine, and a part-time node will be switched off.
- * On a machine with disk members, the host leads, so that a failing disk needs no election.
+ * Returns a step that transfers the leadership if another node is better suited to lead. A
+ * full-time node is preferred, because a witness may be a slow machine and a part-time node will be
+ * switched off. On a machine with disk members the host leads, so that a disk failure doesn't cause
+ * an election.
  */
 function handOver(
   { self, configuration, facts }: PlanInput,
@@ -121,10 +129,13 @@ function handOver(
 }
 
 /**
- * Decides how votes are divided among machines. Three machines that are always on survive the loss of one of them, so
- * each gets one vote. Fewer can't, so the machine with the most disks keeps the votes, and survives the loss of a disk.
+ * Decides how many voters the cluster should have and how they are spread over machines. Three or
+ * more always-on machines can tolerate the loss of one, so each voter is on a different machine.
+ * Fewer machines can't, so the machine with the most disks keeps the votes and can at least
+ * tolerate the loss of a disk.
  *
- * @returns `server`: the host of that machine, if there is one
+ * @returns the number of voters, and in `server` the host of the machine that keeps the votes, if
+ *   there is one
  */
 function votingRules(records: readonly NodeRecord[]): { count: number; server?: string } {
   const alwaysOn = records.filter(({ kind }) => kind !== 'part-time')
@@ -135,7 +146,10 @@ function votingRules(records: readonly NodeRecord[]): { count: number; server?: 
   return { count: votersWanted(alwaysOn.length), ...(server !== undefined && { server }) }
 }
 
-/** The voters that the cluster should have, chosen from the members that can vote now. */
+/**
+ * Returns the set of voters that the cluster should have, chosen from the members that are
+ * currently eligible.
+ */
 function votersOf(input: PlanInput, staying: ReadonlyMap<NodeId, NodeRecord>): Set<NodeId> {
   const { configuration, facts, nowMs, replaceAfterMs, self } = input
   const alive: Candidate[] = []
@@ -169,10 +183,11 @@ function votersOf(input: PlanInput, staying: ReadonlyMap<NodeId, NodeRecord>): S
     rest.sort((a, b) => preference(a, b, chosen, self, server))
     chosen.push(rest.shift()!)
   }
-  // A silent voter is better than none: it may come back, and there is no other candidate.
+  // An offline voter is better than none, because it may come back and there is no other candidate.
   for (const candidate of gone) if (chosen.length < count) chosen.push(candidate)
-  // Two voters need each other. A third vote lets either of them fail while it is on, and costs nothing while it is off.
-  // With any other number of voters, a vote that is often missing would make the cluster survive less.
+  // Two voters depend on each other. A third, part-time voter lets either of them fail while it is
+  // online, and does no harm while it is offline. With any other number of voters, adding one that
+  // is often offline would reduce fault tolerance.
   if (chosen.length === 2) {
     partTime.alive.sort((a, b) => preference(a, b, [], self))
     chosen.push(...[...partTime.alive, ...partTime.gone].slice(0, 1))
@@ -181,8 +196,9 @@ function votersOf(input: PlanInput, staying: ReadonlyMap<NodeId, NodeRecord>): S
 }
 
 /**
- * Prefers the members of `server`, or else machines with fewer voters, and then zones with fewer voters. Then it prefers
- * existing voters, to avoid needless changes.
+ * Compares two candidates for a vote, sorting the better one first. It prefers members on `server`,
+ * then machines with fewer voters, then zones with fewer voters. Among equals it prefers existing
+ * voters, to avoid unnecessary changes.
  */
 function preference(
   a: Candidate,
@@ -211,7 +227,10 @@ interface Outlook {
   wanted: ReadonlySet<NodeId>
 }
 
-/** Returns the step, another step that must come first, or undefined if it has to wait. */
+/**
+ * Returns `step` if it can be taken now, a leadership transfer if that must happen first, or
+ * undefined if the step has to wait.
+ */
 function possibleStep(
   step: MembershipStep,
   { configuration, self }: PlanInput,

@@ -1,28 +1,37 @@
-/** Decides which members answer while no leader records it. Pure. */
+/**
+ * Determines which members are online while there is no leader to record it. All functions are
+ * pure.
+ */
 import type { NodeRecord } from '../../wire/state/types.js'
 import { type Getter, StateValue } from '../machine/index.js'
 import { NODE_RECORDS, nodeKey } from '../members/index.js'
 
 export interface PresenceInput {
-  /** The peer id of this node. */
+  /** Peer id of this node. */
   self: string
   /** Milliseconds since this node lost its leader. */
   leaderlessMs: number
   isConnected(peerId: string): boolean
-  /** Age of the member's latest report in milliseconds. Undefined if it has sent none. */
+  /**
+   * Returns the age of a member's latest report in milliseconds, or undefined if it has sent none.
+   */
   reportAgeMs(peerId: string): number | undefined
-  /** The time of the cluster. */
+  /** The current cluster time. */
   nowMs: number
 }
 
-/** Without a leader, members report every second. This many milliseconds without a report are silence. */
+/**
+ * Time without a report after which a member counts as offline. While there is no leader, members
+ * report every second.
+ */
 const SILENT_MS = 5_000
-/** The precision of the time at which a node was last heard of. */
+/** Granularity to which a node's last-seen time is rounded. */
 const SEEN_STEP_MS = 10_000
 
 /**
- * Returns the records with the states that this node observes itself. An open connection proves nothing: it stays open
- * when the other machine sleeps or hangs. So a member is online only while its reports arrive.
+ * Returns the node records with their states replaced by what this node observes itself. A member
+ * counts as online only while its reports keep arriving. An open connection is not enough, because
+ * it stays open when the other machine sleeps or hangs.
  */
 export function recordsWithoutLeader(
   records: readonly NodeRecord[],
@@ -34,7 +43,8 @@ export function recordsWithoutLeader(
     const ageMs = reportAgeMs(peerId)
     const isHeard = peerId === self || (isConnected(peerId) && (ageMs ?? Infinity) < SILENT_MS)
     if (isHeard) return state === 'joining' ? record : { ...record, state: 'online' }
-    // With a leader, reports were rarer. The members need a moment to send new ones.
+    // Reports were less frequent while there was a leader, so give the members a moment to send new
+    // ones.
     const isUnsure = isConnected(peerId) && leaderlessMs < SILENT_MS
     if (isUnsure || state === 'offline') return record
     const seenMs = nowMs - (ageMs ?? leaderlessMs)
@@ -43,7 +53,10 @@ export function recordsWithoutLeader(
   })
 }
 
-/** The state with the records of {@link recordsWithoutLeader}. For the health, and never for a command of the cluster. */
+/**
+ * Overlays the state with the records from {@link recordsWithoutLeader}. Use it only for health
+ * reporting, never as input to a cluster command.
+ */
 export function asObserved(state: Getter, records: readonly NodeRecord[]): Getter {
   const nodes = new Map(
     records.map((each) => [nodeKey(each.peerId), StateValue.ofRecord(each, NODE_RECORDS)]),

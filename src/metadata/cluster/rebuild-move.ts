@@ -9,10 +9,16 @@ import { buildFromHistory, type RebuildInit } from './rebuild.js'
 
 export interface RebuildSource {
   history: SavedHistory
-  /** Whether files were added to the closed replica. */
+  /** Checks whether the replica contains files. It is called after the replica has been closed. */
   holdsFilesNow: () => Promise<boolean>
 }
 
+/**
+ * Replaces this node's empty cluster with a new one built from the last sealed state of a saved
+ * history.
+ *
+ * @throws FAILED_PRECONDITION if this node has files or other members
+ */
 export async function rebuildCluster(
   { membership, log }: { membership: ClusterMembership; log: Log },
   { peerId, name, zone, mode }: Omit<RebuildInit, 'to'>,
@@ -24,7 +30,8 @@ export async function rebuildCluster(
   const block = lastSealed(history)
   let clusterId = ''
   const keptAside = await membership.swap(async (to) => {
-    // Checked again now that the replica is closed: files may have been added since.
+    // Check again now that the replica is closed, because files may have been added in the
+    // meantime.
     if (!membership.current.removed && (await holdsFilesNow())) throw hasFiles()
     const described = { to, peerId, name, zone, mode }
     const rebuilt = await buildFromHistory(history, block, described, { log }, options)
@@ -36,7 +43,10 @@ export async function rebuildCluster(
   return { clusterId, height, timeMs, files, folders, links, keptAside }
 }
 
-/** A node that belongs to a working cluster would leave it without the others' knowledge. */
+/**
+ * Throws if this node has files or other members. A member of a working cluster would otherwise
+ * leave it without the others knowing.
+ */
 function checkIsEmpty({ current, members, replica }: ClusterMembership): void {
   if (current.removed) return
   if (members.others().length > 0) {

@@ -1,10 +1,11 @@
 /**
- * Rebuilds a cluster from its history after the logs of all members were lost.
+ * Rebuilds a cluster from its history after the logs of all members have been lost.
  *
- * The new state contains the paths, versions of S3 objects, policies and people of the last sealed state, with the same file ids and
- * versions. A history contains no passwords, so people need new ones. It doesn't say where the contents are
- * either. So no node holds them at first, and each node claims those that it has on disk (`claimContents`). The
- * next block follows the last block of the history.
+ * The new state contains the paths, S3 object versions, policies and users of the last sealed
+ * state, with the same file ids and versions. The history contains no passwords, so users need new
+ * ones. Nor does it record where file contents are stored, so they start without holders, and each
+ * node then claims the contents that it has on disk (`claimContents`). The next block continues the
+ * chain from the last block of the history.
  */
 
 import { randomBytes } from 'node:crypto'
@@ -92,7 +93,7 @@ import { ACCESS_TOTALS, ACCESS_TOTALS_KEY } from '../users/index.js'
 import { type Membership, newClusterId } from './member-dir.js'
 
 export interface RebuildInit {
-  /** An empty directory. */
+  /** Path of an empty directory, in which the log and the state are created. */
   to: string
   peerId: string
   name: string
@@ -100,15 +101,16 @@ export interface RebuildInit {
   mode: string
 }
 
-/** The rows of one write. Their records must fit into the memory. */
+/** Number of rows per write batch. The records of one batch must fit in memory. */
 const ROWS = 1000
 const GENERATION = 1
 const NOTHING = new Uint8Array(0)
 
 /**
- * Creates the log and the state of a cluster of one.
+ * Creates the log and the state of a single-node cluster from a saved history, and returns its
+ * membership.
  *
- * @param sealed the block whose state is used
+ * @param sealed the history block whose state is restored
  */
 export async function buildFromHistory(
   history: SavedHistory,
@@ -126,13 +128,14 @@ export async function buildFromHistory(
   try {
     const state = new StateBuilder(store)
     const sealedState = new TreeCursor(history.pages, sealed.root)
-    // Before the entries, because each policy counts the entries that have it.
+    // Copy the policies before the entries, because each policy counts the entries that use it.
     await state.write((draft) => {
       for (const [key, value] of rowsOf(sealedState, rangeOf(PREFIX.policies))) {
         draft.put(textOfKey(key), value)
       }
     })
-    // A cursor of its own, which keeps its pages from one file to the next.
+    // Use a separate cursor for segment lookups, so that its pages stay cached from one file to the
+    // next.
     const segmented = new TreeCursor(history.pages, sealed.root)
     await copyRows(state, rowsOf(sealedState), {
       segmentsOf: (fileId) => sealedSegments(segmented, fileId),
@@ -168,7 +171,7 @@ export async function buildFromHistory(
   return { clusterId, nodeId, boot, mode, members: [], removed: false, started: true }
 }
 
-/** Creates the log of a cluster that begins with an existing state. */
+/** Creates an empty Raft log for a cluster that starts from an existing state. */
 export async function createLog(
   to: string,
   boot: Configuration,
@@ -190,7 +193,9 @@ export async function createLog(
   }
 }
 
-/** Undefined unless the file was segmented in the sealed state. */
+/**
+ * Returns the segments of a file in the sealed state, or undefined if the file was not segmented.
+ */
 function sealedSegments(state: TreeCursor, fileId: FileId): readonly Segment[] | undefined {
   return joinedPages((page) => {
     const key = bytesOfKey(segmentsKey(fileId, page))
@@ -206,7 +211,10 @@ interface CopyRowsInit {
   options: AbortOptions
 }
 
-/** Copies the namespace, and creates the records of its contents. */
+/**
+ * Copies the sealed namespace rows into the new state, and creates the content records for its
+ * files.
+ */
 async function copyRows(
   state: StateBuilder,
   rows: Iterable<TreeRow>,
@@ -241,7 +249,7 @@ async function copyRows(
       const { entry, directoryId, name, heirId } = past
       const path = pathAt(draft, { directoryId, names: [name] })
       const isKept = path !== undefined && isKeptVersion(versioningOf(draft, directoryId), past)
-      // The others were in the trash.
+      // The versions that are skipped here were in the trash.
       if (!isKept || entry.kind === 'directory') return
       draft.putRecord(pastVersionKey(number), { ...past, path: past.path || path }, PAST_VERSIONS)
       draft.put(pastNameKey(directoryId, name, number), NOTHING)
@@ -251,7 +259,7 @@ async function copyRows(
     }
     for (const [bytes, value] of batch) {
       const key = textOfKey(bytes)
-      // `addFile` creates these records again, for the files that come back.
+      // `addFile` recreates the segment records for the files that are restored.
       if (key.startsWith(PREFIX.segments)) continue
       if (key.startsWith(PREFIX.pastVersions)) {
         addPast(numberOfKey(bytes), PAST_VERSIONS.decode(value))
@@ -269,18 +277,19 @@ async function copyRows(
           draft.putRecord(positionKey(entry.id), position, POSITIONS)
         }
         if (entry.kind === 'file') addFile(entry)
-        // Also if the policy is inherited, because the history lacks the policies of folders.
+        // Mark the file as public even if it inherited the policy, because the history doesn't
+        // include folder policies.
         if (entry.kind === 'file' && isPublicPolicy(draft, entry.policy)) {
           draft.put(publicFileKey(entryDirectoryOf(bytes), entryNameOf(bytes)), NOTHING)
         }
-        // All directories were copied before the first entry.
+        // All directories have been copied by the time the first entry is.
         usage.entryChanged(entryDirectoryOf(bytes), undefined, entry)
         if (entry.kind === 'directory') {
           const id = entry.directoryId
           usage.attributesChanged(id, undefined, readDirectory(draft, id))
         }
       } else if (key.startsWith(PREFIX.directories) && key !== TOTALS_KEY) {
-        // The trash is lost, so removed folders are no longer needed.
+        // The trash is not restored, so removed folders are no longer needed.
         const isRemoved = DIRECTORIES.decode(value).parentId === DETACHED
         if (isRemoved) draft.put(trashKey(numberOfKey(bytes)), NOTHING)
       } else if (key.startsWith(PREFIX.users)) {
@@ -310,7 +319,7 @@ async function copyBlocks(state: StateBuilder, notes: readonly string[]): Promis
   }
 }
 
-/** The ids of all clusters that made the blocks, the newest last. */
+/** Returns the ids of all clusters that created the history's blocks, oldest first. */
 function formerClusters({ notes }: SavedHistory): string[] {
   const ids = new Set<string>()
   for (const note of notes) ids.add(/^cluster (.*)$/m.exec(note)![1]!)

@@ -1,9 +1,11 @@
 /**
- * Recovers a cluster from this node's disk after a majority of the voters was lost for good.
+ * Recovers a cluster from this node's disk after a majority of the voters has been permanently
+ * lost.
  *
- * All entries of this node's log are applied, even those that may not be committed, because the lost members
- * may have acknowledged them. The recovered cluster gets a new id. Lost members that return later, even a
- * majority of them, then belong to another cluster and can't disturb it.
+ * All entries in this node's log are applied, including those not known to be committed, because
+ * the lost members may have acknowledged them. The recovered cluster gets a new id. If lost members
+ * come back later, even a majority of them, they belong to a different cluster and can't interfere
+ * with it.
  */
 import { existsSync } from 'node:fs'
 import { cp } from 'node:fs/promises'
@@ -46,15 +48,16 @@ const PROBE_TIMEOUT_MS = 3_000
 
 export interface Assessment {
   warnings: string[]
-  /** The peer ids of all other members. */
+  /** Peer ids of all other members, which the recovery removes. */
   lost: string[]
 }
 
 /**
- * Asks every known member whether a recovery on this node is justified.
+ * Probes every known member to decide whether this node should recover the cluster, and returns
+ * warnings about what would be lost.
  *
- * @throws FAILED_PRECONDITION if there is a leader, if a majority of the voters can elect one, or if another
- * member that answers has a more complete log (the message names it)
+ * @throws FAILED_PRECONDITION if there is a leader, if a majority of the voters can elect one, or
+ *   if a reachable member has a more complete log (the message names that member)
  */
 export async function assessRecovery(
   {
@@ -76,8 +79,8 @@ export async function assessRecovery(
     throw new DpsError('UNAVAILABLE', 'the replica of the metadata is not open')
   }
   const { voters } = members.configuration
-  // After damage the new log contains only this node. `known` then returns the other members from
-  // disk.
+  // After corruption, the new log lists only this node. In that case, `known` returns the other
+  // members that were saved on disk.
   const others = members.known().map((member) => member.nodeId)
   if (others.length === 0 && !own.healing) {
     throw new DpsError(
@@ -86,7 +89,7 @@ export async function assessRecovery(
     )
   }
   if (own.diverged || own.conflictWith !== undefined) {
-    // The others can't repair this node, however many of them answer.
+    // The other members can't repair this node, no matter how many of them are reachable.
     const lost = others.map(peerOf)
     const warnings = [
       'the other members have another past: their changes since the two separated are not in the new cluster',
@@ -105,7 +108,8 @@ export async function assessRecovery(
   )
   options.signal?.throwIfAborted()
   const up = new Set([nodeId, ...probes.keys()])
-  // Members that have stopped or whose log was damaged answer, but don't vote. A leader repairs them.
+  // Members that have failed or have a corrupt log respond, but don't vote until a leader has
+  // repaired them.
   const isLed = own.role === 'leader' || [...probes.values()].some(({ role }) => role === 'leader')
   const canVote = new Set([...probes].flatMap(([id, probe]) => (isWell(probe) ? [id] : [])))
   if (isWell({ failed: own.state === 'failed', healing: own.healing })) canVote.add(nodeId)
@@ -143,7 +147,7 @@ export async function assessRecovery(
   const state = membership.replica?.machine
   if (state !== undefined && lost.length > 0) {
     const [changes, files] = await lossesOf(state, [...up].map(peerOf), options)
-    // Of two voters, each has every acknowledged change.
+    // With exactly two voters, each of them has every acknowledged change.
     const ownDisks = members.withDisks(peerId)
     const isComplete =
       !own.healing &&
@@ -161,7 +165,11 @@ export async function assessRecovery(
   return { lost, warnings }
 }
 
-/** Says which changes and files the new cluster would be missing. @param peerIds the members that answer */
+/**
+ * Describes which changes and files the recovered cluster would be missing.
+ *
+ * @param peerIds the members that are reachable
+ */
 async function lossesOf(
   state: MetadataMachine,
   peerIds: readonly string[],
@@ -208,7 +216,7 @@ function warningsOf(
 }
 
 export interface RecoverySource {
-  /** The directory `raft/` of the closed replica. `to` is an empty directory beside it. */
+  /** Path of the closed replica's `raft/` directory. `to` is an empty directory next to it. */
   from: string
   to: string
   membership: Membership
@@ -223,9 +231,10 @@ export interface RecoveryParts {
 }
 
 /**
- * Creates the log and the state of a cluster of one that continues another cluster.
+ * Creates the log and the state of a single-node cluster that succeeds the former cluster. `from`
+ * is not modified.
  *
- * @returns the membership for the new files. `from` is not changed
+ * @returns the membership of the new cluster
  */
 export async function buildRecovered(
   { from, to, membership, lost, peerId }: RecoverySource,
@@ -233,10 +242,11 @@ export async function buildRecovered(
   options: AbortOptions = {},
 ): Promise<Membership> {
   const { generation } = await readLog(from, membership.boot)
-  // The links to live tables would become second copies. Those of merged tables must still be verified.
+  // Skip the links to live tables, which would turn into second copies. Keep the links to tables
+  // that were compacted away, because those still have to be verified.
   const filter = (path: string) =>
     !path.endsWith('.unchecked') || !existsSync(path.replace(/\.unchecked$/, ''))
-  // Without a state on disk, the log contains everything.
+  // If there is no state on disk, the log contains everything.
   for (const name of [`state-${generation}`, PAGES_DIRECTORY]) {
     await cp(join(from, name), join(to, name), { recursive: true, filter }).catch((error) => {
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error
@@ -266,7 +276,8 @@ export async function buildRecovered(
       incarnation,
       lost,
     }
-    // A spare or a witness is the only member now, so it must store the files.
+    // If this node is a spare or a witness, make it full-time: as the only member, it must store
+    // the files.
     const isFullTime = readNode(machine, peerId)?.kind === 'full-time'
     const promotion: Command = { type: 'setNode', peerId, incarnation, kind: 'full-time' }
     const commands = isFullTime ? [command] : [command, promotion]
@@ -292,7 +303,9 @@ export async function buildRecovered(
   }
 }
 
-/** Entries that replace all members by this node, followed by the commands that continue the cluster. */
+/**
+ * Returns the log entries that replace all members with this node, followed by the given commands.
+ */
 function entriesTo(
   { voters, learners }: Configuration,
   nodeId: NodeId,
@@ -319,7 +332,10 @@ function entriesTo(
   return entries.map((entry, at) => ({ ...entry, index: index + 1 + at }))
 }
 
-/** Opens a state machine and applies the whole log to it, committed or not. The caller must close it. */
+/**
+ * Opens a state machine and applies the entire log to it, including uncommitted entries. The caller
+ * must close the machine.
+ */
 export async function openWhole(
   { log, state, boot }: { log: string; state: string; boot: Configuration },
   parts: Pick<RecoveryParts, 'timers' | 'log'>,
@@ -329,7 +345,10 @@ export async function openWhole(
   return openWithEntries({ state, generation, boot, entries }, parts, options)
 }
 
-/** Like {@link openWhole}, for these entries. They are in ascending order, and those after a gap are left out. */
+/**
+ * Opens a state machine and applies the given entries to it. They must be in ascending order, and
+ * any entries after a gap are ignored. The caller must close the machine.
+ */
 export async function openWithEntries(
   source: { state: string; generation: number; boot: Configuration; entries: readonly Entry[] },
   { timers, log }: Pick<RecoveryParts, 'timers' | 'log'>,
@@ -355,6 +374,10 @@ export async function openWithEntries(
   }
 }
 
+/**
+ * Reads the Raft log in the `raft/` directory at `path` into memory, along with whatever remains
+ * readable if the log is corrupt.
+ */
 export async function readLog(path: string, boot: Configuration) {
   const store = new LevelLogStore({}, { path: join(path, 'log') })
   try {
@@ -364,7 +387,7 @@ export async function readLog(path: string, boot: Configuration) {
   }
 }
 
-/** Resolves when all applied entries are on disk. */
+/** Waits until all applied entries are on disk. */
 function durable(machine: MetadataMachine): Promise<void> {
   return new Promise((resolve, reject) => {
     const look = () => {

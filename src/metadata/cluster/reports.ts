@@ -1,9 +1,11 @@
 /**
- * Exchanges the free disk space of members. Every member sends a report to the leader every few seconds, and
- * gets the reports of all other members in the answer. So each member can compute how many nodes may fail,
- * and a new leader can choose holders at once. The reports are not part of the replicated state.
+ * Exchanges disk space reports between members. Every member sends its report to the leader every
+ * few seconds and receives the reports of all other members in the response. This lets each member
+ * compute how many node failures the cluster can tolerate, and lets a new leader choose holders
+ * immediately. The reports are not part of the replicated state.
  *
- * Without a leader, members report to all voters. The age of a report then tells who still answers.
+ * While there is no leader, members report to all voters, and the age of a report shows which
+ * members are still reachable.
  */
 
 import {
@@ -31,76 +33,108 @@ export type OwnReport = Omit<NodeReport, 'peerId' | 'ageMs'>
 export type Restoring = Pick<NodeReport, 'isRestoring' | 'lacksRoomToRestore'>
 
 export interface NodeReportsComponents extends WorkerComponents {
-  /** The current cluster and the peer id of its leader. */
+  /** Provides the id of the current cluster and the peer id of its leader. */
   cluster: { brief(): { id: string; leader: string | undefined } }
   members: Pick<ClusterMembers, 'isMember' | 'records' | 'configuration'>
-  /** Undefined without a network. */
+  /** The network, or undefined if this node has none. */
   network: Pick<ClusterNetwork, 'call'> | undefined
-  /** Returns the current disk space of this node. If it fails or hangs, the node reports trouble with its disks. */
+  /**
+   * Measures this node's current disk space. If it fails or hangs, the node reports a disk problem.
+   */
   own(): Promise<OwnReport>
-  /** True while a disk hangs, or is away and its files are not yet marked as incomplete. */
+  /**
+   * Returns true while a disk is hung, or is not mounted and its files have not yet been marked as
+   * incomplete.
+   */
   hasDiskTrouble?(): boolean
 }
 
-/** Until a member has reported, it counts as nearly full, but may be chosen if there is no other. */
+/**
+ * Disk space assumed for a member that has not reported yet. It counts as nearly full, but can
+ * still be chosen if there is no alternative.
+ */
 export const UNKNOWN_SPACE = { freeBytes: 1, capacityBytes: 1 }
 
 const NEARLY_FULL_BYTES = 2 ** 30
-/** On small disks, this share of the space counts in place of {@link NEARLY_FULL_BYTES}. */
+/**
+ * Fraction of the capacity that replaces {@link NEARLY_FULL_BYTES} as the threshold on small disks.
+ */
 const NEARLY_FULL_SHARE = 0.01
 
-/** Whether a member has so little space left that it should free the data that it doesn't need now. */
+/**
+ * Checks whether a member has so little free space that it should evict the data that it doesn't
+ * currently need.
+ */
 export function isNearlyFull(report: OwnReport): boolean {
   return report.freeBytes < nearlyFullBytes(report)
 }
 
-/** With less free space than this, a member is nearly full. */
+/** Returns the free space, in bytes, below which a member counts as nearly full. */
 function nearlyFullBytes({ capacityBytes }: OwnReport): number {
   return Math.min(NEARLY_FULL_BYTES, capacityBytes * NEARLY_FULL_SHARE)
 }
 
-/** Whether the member has neither traffic nor a problem that the others should follow closely. */
+/**
+ * Checks whether a member is idle and healthy, so that the others don't need frequent updates about
+ * it.
+ */
 function isCalm(report: OwnReport): boolean {
   const { clientInRate = 0, clientOutRate = 0, peerRate = 0 } = report.machine ?? {}
   return report.complete && !isNearlyFull(report) && clientInRate + clientOutRate + peerRate === 0
 }
 
-/** The last report of a member that is away says nothing about the present. */
+/**
+ * Maximum age of a report that still counts as current. The last report of an offline member says
+ * nothing about its present condition.
+ */
 const CURRENT_MS = 20_000
 const REPORT_EVERY_MS = 5_000
-/** Interval while there is no leader, or while the leader doesn't answer. */
+/** Interval between reports while there is no leader or the leader is not responding. */
 const RETRY_MS = 1_000
 const TIMEOUT_MS = 2_000
-/** A report doesn't wait longer for the disks, because the others must keep hearing of this node. */
+/**
+ * Maximum time that a report waits for the disks. It is short because the other members must keep
+ * hearing from this node.
+ */
 const OWN_WAIT_MS = 1_000
-/** Disks that haven't told their free space for this long are in trouble. */
+/** Time after which disks that have not reported their free space are considered to be failing. */
 const OWN_SILENT_MS = 30_000
 
+/**
+ * Periodically sends this node's disk space report to the leader, and keeps the latest report of
+ * every member.
+ */
 export class NodeReports implements Part {
   readonly serviceId = 'node-reports'
   readonly #components: NodeReportsComponents
   readonly #peerId: string
   readonly #worker: PacedWorker
-  /** The latest report of each member, with the time when it was made by this node's clock. */
+  /** The latest report of each member, with its creation time on this node's monotonic clock. */
   readonly #latest = new Map<string, { report: NodeReport; atMs: number }>()
-  /** Members that have reported, since this node started, that they have all their files. */
+  /** Members that have reported having all their files at some point since this node started. */
   readonly #complete = new Set<string>()
   #startedMs = Number.POSITIVE_INFINITY
-  /** The latest answer of the disks. */
+  /** The latest measurement of this node's disks. */
   #own: OwnReport | undefined
-  /** The question to the disks that is not answered yet. */
+  /** The disk measurement that is in progress, if any. */
   #asking: { sinceMs: number; answered: Promise<void>; isLate?: true } | undefined
-  /** True if the disks have answered after the report left. Their answer is then sent at once, without a new question. */
+  /**
+   * True if a measurement finished after the report was sent. Its result is then sent immediately,
+   * without measuring again.
+   */
   #hasLateAnswer = false
   readonly #awake: MonotonicClock
   #hasFailed = false
   #troubleSinceMs: number | undefined
-  /** Hook that finds the file ids of the contents which this node has lost as their last holder. */
+  /**
+   * Hook that returns the file ids of the contents that this node has lost while it was their last
+   * holder.
+   */
   findLost: () => Promise<{ current: Uint8Array[]; past: Uint8Array[] }> = async () => ({
     current: [],
     past: [],
   })
-  /** Hook that says how far this node has restored its files from before a rebuild. */
+  /** Hook that reports this node's progress in restoring its files from before a rebuild. */
   restoring = (): Restoring => ({})
 
   constructor(components: NodeReportsComponents, { peerId }: { peerId: string }) {
@@ -118,24 +152,31 @@ export class NodeReports implements Part {
   }
 
   /**
-   * Call this only after the placements of this node were read, because the reports say whether it has all
-   * its files.
+   * Starts sending reports. Call this only after this node's placements have been loaded, because a
+   * report states whether the node has all its files.
    */
   async start(): Promise<void> {
     this.#startedMs = this.#components.clock.monotonicMs()
     this.#worker.start()
   }
 
+  /** Stops sending reports. */
   stop(): Promise<void> {
     return this.#worker.stop()
   }
 
-  /** Call it when the leader or the state has changed. Without changes, reports become rarer. */
+  /**
+   * Signals that the leader or the state has changed. Without such changes, reports become less
+   * frequent.
+   */
   noteChange(): void {
     this.#worker.noteChange()
   }
 
-  /** The latest report of a member. Undefined if it hasn't reported since this node started. */
+  /**
+   * Returns the latest report of a member, or undefined if it hasn't reported since this node
+   * started.
+   */
   of(peerId: string): NodeReport | undefined {
     const found = this.#latest.get(peerId)
     if (found === undefined || !this.#isKnown(peerId)) return undefined
@@ -143,8 +184,9 @@ export class NodeReports implements Part {
   }
 
   /**
-   * True if fewer than two members have room for more files, or none in a cluster of one. Members that haven't
-   * reported yet count as empty. Those that are away for a moment count with the space that they had.
+   * Checks whether the cluster is full: fewer than two members have enough free space for more
+   * files, or none does in a single-node cluster. Members that haven't reported yet count as empty,
+   * and those that are briefly unreachable count with their last known free space.
    */
   isClusterFull(): boolean {
     const storing = this.#components.members.records.filter(
@@ -158,28 +200,37 @@ export class NodeReports implements Part {
     return withRoom.length < Math.min(2, storing.length)
   }
 
-  /** Whether the member has reported, since this node started, that it has all its files. */
+  /**
+   * Checks whether a member has reported having all its files at some point since this node
+   * started.
+   */
   wasComplete(peerId: string): boolean {
     return this.#complete.has(peerId)
   }
 
-  /** Answers a member that reports. */
+  /** Handles a report from another member, and responds with all reports that this node has. */
   async receive({ peer, payload }: ClusterCall): Promise<{ payload: Uint8Array }> {
     const { clusterId, own } = decodeReportRequest(payload)
     const { id } = this.#components.cluster.brief()
     if (clusterId !== id) throw new DpsError('FAILED_PRECONDITION', `this node is in cluster ${id}`)
     this.#learn({ ...own, peerId: peer, ageMs: 0 })
-    // The files may have been put again since.
+    // Check again for lost files, because they may have been uploaded again in the meantime.
     if (this.#own?.lost !== undefined) await this.renewOwn()
     return { payload: encodeReports(this.#all()) }
   }
 
-  /** Reports at once, and learns the reports of the others. Use it after this node has joined a cluster. */
+  /**
+   * Sends a report immediately and receives the other members' reports. Call this after the node
+   * has joined a cluster.
+   */
   async refresh({ signal = new AbortController().signal }: AbortOptions = {}): Promise<void> {
     await this.#report(signal)
   }
 
-  /** Gets new reports from the members that have reported losses. The old report stays for those that don't answer. */
+  /**
+   * Fetches fresh reports from the members that have reported lost files. If a member doesn't
+   * respond, its old report is kept.
+   */
   async recheckLosses({ signal = new AbortController().signal }: AbortOptions = {}): Promise<void> {
     const losers = this.#all().filter(({ lost = [] }) => lost.length > 0)
     const report = losers.length > 0 ? await this.renewOwn() : undefined
@@ -188,7 +239,7 @@ export class NodeReports implements Part {
     await Promise.allSettled(losers.map(({ peerId }) => this.#exchange(peerId, id, report, signal)))
   }
 
-  /** Makes the report of this node anew, without sending it. */
+  /** Regenerates this node's own report without sending it. */
   async renewOwn(): Promise<NodeReport | undefined> {
     const own = await this.#ownReport()
     const report = own && { ...own, peerId: this.#peerId, ageMs: 0 }
@@ -211,7 +262,11 @@ export class NodeReports implements Part {
     return RETRY_MS
   }
 
-  /** @returns undefined while the first answer of the disks is not overdue */
+  /**
+   * Measures the disks and builds this node's report.
+   *
+   * @returns undefined if the first measurement is still pending and not yet overdue
+   */
   async #ownReport(): Promise<OwnReport | undefined> {
     const { clock, timers, hasDiskTrouble } = this.#components
     if (this.#asking === undefined && !this.#hasLateAnswer) {
@@ -229,7 +284,8 @@ export class NodeReports implements Part {
     const isSilent = awakeMs - (this.#asking?.sinceMs ?? awakeMs) >= OWN_SILENT_MS
     if (!isSilent && !this.#hasFailed && hasDiskTrouble?.() !== true) {
       this.#troubleSinceMs = undefined
-      // An earlier answer doesn't prove that the node has all its files now.
+      // While a measurement is pending, the previous one doesn't prove that the node still has all
+      // its files.
       return this.#own && { ...this.#own, complete: this.#own.complete && !this.#asking }
     }
     this.#troubleSinceMs ??= nowMs
@@ -240,7 +296,7 @@ export class NodeReports implements Part {
   async #askDisks(): Promise<void> {
     try {
       const { current, past } = await this.findLost()
-      // Last, so that `complete` is as new as possible.
+      // Measure last, so that `complete` is as recent as possible.
       const own = await this.#components.own()
       const lost = [...current, ...past]
       const losses = lost.length === 0 ? {} : { lost, lostCount: current.length }
@@ -279,7 +335,10 @@ export class NodeReports implements Part {
     return [...this.#latest.keys()].flatMap((peerId) => this.of(peerId) ?? [])
   }
 
-  /** Reports are kept only for members, which limits their number. */
+  /**
+   * Checks whether the peer is this node or a member. Only their reports are kept, which bounds
+   * memory use.
+   */
   #isKnown(peerId: string): boolean {
     return peerId === this.#peerId || this.#components.members.isMember(peerId)
   }

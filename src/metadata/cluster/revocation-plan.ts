@@ -1,4 +1,4 @@
-/** Decides which credentials end when a node is removed. */
+/** Decides which credentials are revoked when a node is removed. */
 
 import type { AbortOptions } from '../../base/index.js'
 import type { InvitationRecord, Revocation } from '../../wire/state/types.js'
@@ -9,11 +9,17 @@ import { type AccessToken, listS3Keys, listTokens, listUsers, type User } from '
 
 export interface RevocationPlan {
   revoked: ListedCredential[]
-  /** What goes on working and should be checked: the rest of what the node has issued, or all admins and public buckets if it is lost. */
+  /**
+   * Credentials that remain valid and should be reviewed: everything else that the node issued or,
+   * if the node is lost, all admins and public buckets.
+   */
   kept: ListedCredential[]
 }
 
-/** Reads only the state, so that any leader can continue. `revoked` is empty when everything is done. */
+/**
+ * Lists the credentials to revoke and to keep for a removed node. The plan depends only on the
+ * state, so any leader can continue the revocation. `revoked` is empty once nothing is left to do.
+ */
 export async function planRevocation(
   view: View,
   { peerId, revocation }: { peerId: string; revocation: Revocation },
@@ -29,7 +35,7 @@ export async function planRevocation(
   const ownBuckets = buckets.filter(([, { issuers }]) => issuers.includes(peerId))
 
   if (revocation === 'everything') {
-    // With the password of such a user, a thief can have created tokens through any node.
+    // A thief with the password of one of these users could have created tokens through any node.
     const userIds = new Set(ownUsers.map(({ id }) => id))
     const ofUsers = tokens.filter(({ userId }) => userIds.has(userId))
     return {
@@ -38,13 +44,13 @@ export async function planRevocation(
         ...withDescendants([...ownTokens, ...ofUsers], tokens).map(ofToken),
         // Every member can decrypt the secrets of all S3 keys.
         ...s3Keys.map(ofS3Key),
-        // Any of them may be in its settings or in the history of its shell.
+        // Any invitation may be in the node's settings or shell history.
         ...invitations.map(ofInvitation),
         ...ownBuckets.map(ofBucket),
       ],
       kept: [
         ...users.filter(({ role }) => role === 'admin').map(ofUser),
-        // With an S3 key, a thief can have opened a bucket through any node.
+        // A thief with an S3 key could have made a bucket public through any node.
         ...buckets.filter((bucket) => !ownBuckets.includes(bucket)).map(ofBucket),
       ],
     }
@@ -52,7 +58,7 @@ export async function planRevocation(
 
   const isKnown = ({ createdBy, usedBy }: InvitationRecord) =>
     createdBy === peerId || usedBy.includes(peerId)
-  // These have the rights of the machine's owner, who is no longer an admin.
+  // These tokens have the rights of the machine's owner, who is no longer an admin.
   const ofOwner = ownTokens.filter(({ user, parent }) => user === '' && parent === '')
   const endsOwner = revocation === 'owner'
   const ended = new Set(endsOwner ? withDescendants(ofOwner, tokens) : [])
@@ -72,7 +78,10 @@ export async function planRevocation(
   }
 }
 
-/** The tokens, and those that were created with them. Children come first, so that an interruption hides none. */
+/**
+ * Returns the given tokens and all tokens that were derived from them. Children come before their
+ * parents, so that an interrupted revocation can still find the rest.
+ */
 function withDescendants(
   roots: readonly AccessToken[],
   all: readonly AccessToken[],

@@ -1,8 +1,10 @@
 /**
- * Runs on the leader: revokes the credentials of removed nodes, and replaces the keys that a lost one has.
+ * Runs on the leader: revokes the credentials of removed nodes, and rotates the keys that a lost
+ * node had.
  *
- * The record of the node says what is left to do, so a new leader continues after a crash. The worker begins only when
- * the node is out of Raft's configuration. From then on the node can issue nothing, and gets no new key.
+ * The node's record tracks what remains to be done, so a new leader resumes the work after a crash.
+ * The worker starts only once the node is out of the Raft configuration, because from then on the
+ * node can neither issue credentials nor obtain new keys.
  */
 
 import { type AbortOptions, PacedWorker } from '../../base/index.js'
@@ -25,6 +27,10 @@ export interface RevocationWorkerComponents extends WorkerComponents {
 
 const RETRY_MS = 1_000
 
+/**
+ * Creates the worker that, while this node is the leader, completes the pending revocations of
+ * removed nodes, one node at a time.
+ */
 export function revocationWorker(components: RevocationWorkerComponents): PacedWorker {
   return new PacedWorker(components, (signal) => step({ signal }), {
     name: 'revocation',
@@ -43,12 +49,13 @@ export function revocationWorker(components: RevocationWorkerComponents): PacedW
     if (peerId === undefined) return undefined
     const view = await metadata.read(options)
     const { state, revocation } = readNode(view, peerId) ?? {}
-    // The records in memory are behind. Their refresh wakes this worker.
+    // The in-memory records are stale. Refreshing them will wake this worker.
     if (state !== 'removed' || revocation === undefined) return undefined
     const { revoked } = await planRevocation(view, { peerId, revocation }, options)
     if (revoked.length > 0) {
       await revoke(revoked, view, options)
-      // Plans again, because one of these credentials may have created another one meanwhile.
+      // Plan again, because one of these credentials may have been used to create another in the
+      // meantime.
       return 0
     }
     const needsKey = revocation === 'everything' && historyKeyId(view) !== undefined
@@ -61,7 +68,10 @@ export function revocationWorker(components: RevocationWorkerComponents): PacedW
     return 0
   }
 
-  /** May leave some for the next step. */
+  /**
+   * Revokes the given credentials. Invitations and tokens are revoked one batch at a time, so some
+   * may be left for the next step.
+   */
   async function revoke(
     credentials: readonly ListedCredential[],
     view: View,
@@ -78,7 +88,7 @@ export function revocationWorker(components: RevocationWorkerComponents): PacedW
     for (const name of idsOf('user')) await metadata.execute({ type: 'resetUser', name }, options)
     for (const id of idsOf('s3-key')) await metadata.execute({ type: 'removeS3Key', id }, options)
     for (const path of idsOf('public-bucket')) {
-      // The record of a public bucket ends with its folder.
+      // A public bucket's record is deleted together with its folder, so the folder must exist.
       const { directoryId } = entryIn(view, ROOT_DIRECTORY, namesInPath(path)[0]!)!
       await metadata.execute(withdrawalOf(directoryId!), options)
     }

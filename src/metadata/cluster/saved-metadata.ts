@@ -1,11 +1,13 @@
 /**
- * Reads the metadata of a node that doesn't run any more, without writing to its disk. It uses the first of these that works:
+ * Reads the metadata of a node that is no longer running, without writing to its disk. It uses the
+ * first of these sources that works:
  *
  * 1. the state and the log,
  * 2. the checkpoint and the log,
- * 3. the readable rows of the state, with the newest sealed state of the history in place of the lost ones.
+ * 3. the readable rows of the state, with the lost rows filled in from the newest sealed state in
+ *    the history.
  *
- * LevelDB opens only databases whose files have all been verified.
+ * LevelDB is only allowed to open databases whose files have all been verified.
  */
 import { mkdir, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -25,30 +27,41 @@ const PARTS = { timers: systemTimers, log: silentLog }
 export interface SavedMetadata {
   peerId: string
   clusterId: string
-  /** The last entry of the log. Among the members of a cluster, the highest term and index is the newest. */
+  /**
+   * Position of the last log entry. Among the members of a cluster, the one with the highest term
+   * and index has the newest metadata.
+   */
   last: { term: number; index: number }
   /**
-   * Returns the state after all entries of the log, committed or not, as `cluster recover` does.
+   * Returns the state after applying all log entries, including uncommitted ones, as
+   * `cluster recover` does.
    *
-   * @param keys returns the keys of an encrypted history. It is called only if the history is needed
-   * @throws DATA_LOSS if no names can be read
+   * @param keys returns the keys of an encrypted history. It is called only if the history is
+   *   needed
+   * @throws DATA_LOSS if no file names can be recovered
    */
   open(keys: () => HistoryKeys): Promise<SavedState>
 }
 
 export interface SavedState {
   view: View & { close(): Promise<void> }
-  /** What may be missing from the view, for people. Empty if it is complete. */
+  /**
+   * Human-readable descriptions of what may be missing from the view. Empty if the view is
+   * complete.
+   */
   losses: string[]
 }
 
 type SavedLog = Awaited<ReturnType<typeof readLog>>
 
 /**
- * @param path the directory `raft/` of the node
- * @param scratch a new folder for what is written. The caller removes it after use
+ * Reads the membership and the log from the `raft/` directory of a stopped node, without modifying
+ * it.
+ *
+ * @param path the node's `raft/` directory
+ * @param scratch a new directory for working copies. The caller must remove it after use
  * @returns undefined if the node has no metadata
- * @throws DATA_LOSS
+ * @throws DATA_LOSS if the membership file is unreadable
  */
 export async function readSavedMetadata(
   path: string,
@@ -71,7 +84,7 @@ export async function readSavedMetadata(
     if (toDpsError(error).code !== 'DATA_LOSS') throw error
     return undefined
   })
-  // A log that was deleted together with its promises looks like a new one.
+  // A log that was deleted together with its `log.promises` looks like a new one.
   const isLost = log === undefined || (started && log.hardState.term === 0)
   const found = isLost ? lostLog(boot, Math.max(...generations)) : log
   const { term, index } = entriesOf(found).at(-1) ?? found.snapshot
@@ -94,7 +107,7 @@ function lostLog(boot: Configuration, generation: number): SavedLog {
   }
 }
 
-/** All readable entries. A damaged log may have a gap between them. */
+/** Returns all readable log entries. If the log is corrupt, there may be a gap between them. */
 function entriesOf({ entries, remains }: SavedLog): Entry[] {
   const last = entries.at(-1)?.index ?? 0
   return [...entries, ...(remains?.tail.filter(({ index }) => index > last) ?? [])]
@@ -116,7 +129,10 @@ async function openSaved({ path, scratch, boot, log, keys }: Saved): Promise<Sav
       failures.push(error.message.replaceAll(scratch, path))
       return undefined
     })
-  /** Refuses a state that the log doesn't continue, such as the empty one in place of a missing folder. */
+  /**
+   * Opens a state and applies the log to it. It rejects a state that is older than the start of the
+   * log, such as the empty state that replaces a missing directory.
+   */
   const withLog = async (state: string, generation: number) => {
     const source = { state, generation, boot, entries: entriesOf(log) }
     const view = await openWithEntries(source, PARTS)
@@ -135,7 +151,7 @@ async function openSaved({ path, scratch, boot, log, keys }: Saved): Promise<Sav
     const lost = await patchState({ raft: path, state, to, boot, keys })
     const whole = lost.ranges.length === 0 && (await attempt(() => withLog(to, 0)))
     if (whole) return whole
-    // Commands would give wrong results on a state with holes.
+    // Don't apply the log, because commands would produce wrong results on a state with holes.
     const view = await openWithEntries({ state: to, generation: 0, boot, entries: [] }, PARTS)
     const folders = await foldersIn(view, lost.ranges)
     const losses = [

@@ -1,4 +1,7 @@
-/** Notices and records that the cluster was restored from a backup, so that clients keep their newer files. */
+/**
+ * Detects and records that the cluster was rolled back by a restore from a backup, so that clients
+ * keep their newer files.
+ */
 
 import { randomUUID } from 'node:crypto'
 import { type AbortOptions, DpsError, PacedWorker, type Part } from '../../base/index.js'
@@ -8,11 +11,18 @@ import { type EpochPosition, generationOf, latestSetBack, type SetBack } from '.
 import { readCluster } from '../members/index.js'
 import { originOfDirectory, renewStamp } from './directory-stamp.js'
 
-/** The stamp is renewed this soon after a change, so that a backup from before the change has another one. */
+/**
+ * Maximum delay between a change and the renewal of the directory stamp. A backup from before the
+ * change then has a different stamp.
+ */
 const RENEWAL_MS = 1_000
-/** A restored follower gives its leader this long to record a set-back. */
+/** How long a restored follower waits for its leader to record a rollback. */
 const LEADER_GRACE_MS = 5_000
-/** A backup may lack earlier set-backs. A client can make the cluster skip only so many, so the numbers never run out. */
+/**
+ * Maximum number of rollback generations that a client can make the cluster skip. Skipping is
+ * needed because a backup may be missing earlier rollbacks, and the limit keeps a client from
+ * exhausting the numbers.
+ */
 const SKIPPED_MAX = 100
 
 const RESTORED =
@@ -25,19 +35,29 @@ export interface SetBackDetectorComponents extends WorkerComponents {
 }
 
 export interface SetBackDetectorInit {
-  /** Of the directory `raft/`. */
+  /** Path of the `raft/` directory. */
   path: string
-  /** True for a node that runs for one command. It must not open its replica unasked. */
+  /**
+   * True if the node runs only for a single CLI command, in which case the detector must not open
+   * the replica on its own.
+   */
   lazy: boolean
 }
 
-/** A restored member sets the cluster back only if it leads. A follower gets the missing changes from its leader. */
+/**
+ * Detects that this node's data directory is a restored copy, and records a rollback of the
+ * cluster. A restored member causes a rollback only if it is the leader, because a follower gets
+ * the missing changes from its leader.
+ */
 export class SetBackDetector implements Part {
   readonly serviceId = 'set-back-detector'
   readonly #components: SetBackDetectorComponents
   readonly #init: SetBackDetectorInit
   readonly #worker: PacedWorker
-  /** Set while this node is or may be a copy, and has not acted on that. It keeps its stamp meanwhile, also across restarts. */
+  /**
+   * Set while this node's directory is or may be a copy and that has not been handled yet. The
+   * stamp is not renewed in the meantime, so the condition survives a restart.
+   */
   #copy: { isCertain: boolean; generation?: number; followsSinceMs?: number } | undefined
   #hasChanged = false
   #unsubscribe = () => {}
@@ -50,9 +70,14 @@ export class SetBackDetector implements Part {
     })
   }
 
+  /**
+   * Checks whether the data directory is a copy and, unless `lazy` is set, starts renewing its
+   * stamp after changes.
+   */
   async start(): Promise<void> {
     const origin = await originOfDirectory(this.#init.path)
-    // A needless set-back only makes clients merge, but a missed one lets older files overwrite theirs.
+    // Assume a copy when in doubt. An unnecessary rollback only makes clients merge, whereas a
+    // missed one lets older files overwrite theirs.
     if (origin !== 'original') this.#copy = { isCertain: origin === 'copy' }
     this.#unsubscribe = this.#components.metadata.onApplied(() => {
       this.#hasChanged = true
@@ -61,17 +86,19 @@ export class SetBackDetector implements Part {
     if (!this.#init.lazy) this.#worker.start()
   }
 
+  /** Stops the worker, and renews the stamp one last time if the state has changed. */
   async stop(): Promise<void> {
     this.#unsubscribe()
     await this.#worker.stop()
-    // A full disk must not fail the stop.
+    // A full disk must not make the shutdown fail.
     if (this.#hasChanged && !this.#copy) await renewStamp(this.#init.path).catch(() => {})
   }
 
   /**
-   * The cluster's latest set-back, from a linearizable read.
+   * Returns the cluster's latest rollback, using a linearizable read.
    *
-   * @throws UNAVAILABLE while this node is catching up after a restore from a backup, because the answer may change
+   * @throws UNAVAILABLE while this node is catching up after a restore from a backup, because the
+   *   result may still change
    */
   async latest(options: AbortOptions = {}): Promise<SetBack> {
     await this.#actOnCopy(options)
@@ -84,17 +111,19 @@ export class SetBackDetector implements Part {
     })
   }
 
-  /** Records a set-back that an admin has reported. */
+  /** Records a rollback that an admin has reported. */
   async record(options: AbortOptions = {}): Promise<void> {
     const { generation } = latestSetBack(await this.#components.metadata.read(options))
     await this.#recordAfter(generation, options)
   }
 
   /**
-   * Handles a client that has seen a position which this cluster has not passed. That may reveal a set-back.
+   * Handles a client that has seen a log position that is not in this cluster's history, which may
+   * reveal a rollback.
    *
-   * @param options.isTrusted whether the client's report is enough to record a set-back
-   * @returns the log index up to which the versions of entries are from the past that the client knows. 0 if unknown
+   * @param options.isTrusted whether the client's report alone is enough to record a rollback
+   * @returns the log index up to which entry versions belong to the history that the client knows,
+   *   or 0 if that is unknown
    */
   async noteLostPosition(
     seen: EpochPosition & { clusterId: string },
@@ -123,7 +152,7 @@ export class SetBackDetector implements Part {
     const { metadata, clock } = this.#components
     const copy = this.#copy
     if (copy === undefined) return
-    // Without the caller, who may have no right to change anything.
+    // Don't pass on the caller, who may not be allowed to change anything.
     const own = options.signal ? { signal: options.signal } : {}
     const { generation } = latestSetBack(await metadata.read(own))
     copy.generation ??= generation

@@ -1,4 +1,19 @@
-/** Combines what this node and its leader know for `cluster status`. */
+/**
+ * Builds the result of `cluster status`, and the warnings about the cluster that status reports
+ * show.
+ *
+ * The status has to work when the cluster doesn't, so it never needs a quorum. It starts from the
+ * local replica, probes all other members in parallel with a short timeout, and tolerates any probe
+ * failing. The leader is the member that claims that role with the highest term, because a deposed
+ * leader may not know yet that it was replaced. Member states normally come from the node records,
+ * which the leader maintains. When there is no leader to update them, a member that doesn't respond
+ * is shown as offline.
+ *
+ * Warnings come in two groups. Those from `warningsOf`, `clockWarnings` and `timeWarnings` use only
+ * local knowledge, so they are cheap enough for health checks. The others depend on the probes and
+ * appear only in `clusterStatus`. A warning has `problem` set only if it makes this node unhealthy,
+ * so another member's fault, or a mere risk, doesn't mark this node as unhealthy.
+ */
 
 import { type AbortOptions, DAY_MS, DpsError, toDpsError } from '../../base/index.js'
 import { type NodeId, nodeIdOf, peerOf } from '../../raft/index.js'
@@ -23,30 +38,46 @@ import type { ClockDeviation, TimeDoubt } from '../time/index.js'
 import type { ClusterMembership } from './membership.js'
 import { hasMajority } from './plan.js'
 
-/** Short, so that a member that doesn't answer can't delay the output for long. */
+/**
+ * Timeout for probing a member. It is short so that an unresponsive member can't delay the output
+ * for long.
+ */
 const PROBE_TIMEOUT_MS = 1_000
-/** Milliseconds without a leader until it is reported as a problem. Elections take less. */
+/**
+ * Time without a leader, in milliseconds, after which that is reported as a problem. It is longer
+ * than an election takes.
+ */
 export const LEADERLESS_MS = 5_000
-/** No disk that works takes this many milliseconds for a write. */
+/**
+ * Duration of a disk write after which the disk is considered hung. No working disk takes this
+ * long.
+ */
 const STALLED_MS = 30_000
 
-/** The way back into the cluster for a node whose past differs from the majority's. */
+/** Hint that explains how a node can rejoin after its history has diverged from the majority's. */
 export const DIVERGED_HINT =
   'read docs/how-to/recovery.md. Save the files of this node before it leaves the cluster and joins again: dps-node get --stale / -o rescued'
 
 export interface StatusInput {
   membership: ClusterMembership
   peerId: string
-  /** The setting `node.mode` of this node. */
+  /** Value of this node's `node.mode` setting. */
   mode: string
-  /** The same answer that this node gives to other members. Undefined without a replica. */
+  /**
+   * This node's own probe response, as other members would receive it. Undefined if there is no
+   * replica.
+   */
   own: Probe | undefined
-  /** Undefined without a network. */
+  /** Client for probing other members, or undefined if this node has no network. */
   client: MemberClient | undefined
-  /** The problems that this node knows of without asking others. */
+  /** The warnings that this node can determine without contacting other members. */
   warnings: readonly ClusterWarning[]
 }
 
+/**
+ * Probes the other members and returns the cluster's leader, members and warnings. Members that
+ * don't respond don't make it fail.
+ */
 export async function clusterStatus(
   { membership, peerId, mode, own, client, warnings: known }: StatusInput,
   options: AbortOptions = {},
@@ -54,7 +85,7 @@ export async function clusterStatus(
   const { current, members } = membership
   const { clusterId, nodeId, removed } = current
   const probes = new Map<string, Probe>()
-  /** The members that don't know this node. */
+  /** Members that rejected the probe because they don't know this node. */
   const strangers: string[] = []
   if (own !== undefined) probes.set(peerId, own)
   if (client !== undefined) {
@@ -71,11 +102,11 @@ export async function clusterStatus(
     )
     options.signal?.throwIfAborted()
   }
-  // A node that has stepped aside follows no leader.
+  // A node that has fenced itself follows no leader.
   const leaderId = own?.diverged ? undefined : leaderOf(own, probes)
   const led = leaderId === undefined ? undefined : probes.get(peerOf(leaderId))
-  // The leader observes the other members. Without a leader, or without a network to ask it, a member that
-  // doesn't answer is shown as offline.
+  // Member states normally come from the leader. If there is no leader, or no network to ask it, a
+  // member that doesn't respond is shown as offline.
   const isAway = (nodeId: NodeId) =>
     (leaderId === undefined || client === undefined) && !probes.has(peerOf(nodeId))
   const shown = shownMembers({ membership, probes, led, isAway })
@@ -104,7 +135,10 @@ export async function clusterStatus(
   }
 }
 
-/** A former leader may not know yet that it was replaced, so the one with the highest term counts. */
+/**
+ * Determines the current leader from the probes. The claim with the highest term wins, because a
+ * deposed leader may not know yet that it was replaced.
+ */
 function leaderOf(own: Probe | undefined, probes: ReadonlyMap<string, Probe>): NodeId | undefined {
   let best: Probe | undefined
   for (const probe of probes.values()) {
@@ -117,7 +151,7 @@ function leaderOf(own: Probe | undefined, probes: ReadonlyMap<string, Probe>): N
 interface Shown {
   membership: ClusterMembership
   probes: ReadonlyMap<string, Probe>
-  /** The answer of the leader. */
+  /** The leader's response to the probe. */
   led: Probe | undefined
   isAway(nodeId: NodeId): boolean
 }
@@ -146,7 +180,7 @@ function shownMembers({ membership, probes, led, isAway }: Shown): ClusterMember
       lastHeardMs: of?.agoMs,
     }
   })
-  // Nodes that were admitted but are not in the configuration yet.
+  // Add the nodes that were admitted but are not in the configuration yet.
   for (const record of records) {
     const nodeId = nodeIdOf(record.peerId, record.incarnation)
     if (record.state === 'removed' || ids.includes(nodeId)) continue
@@ -171,11 +205,19 @@ function stateOf(record: NodeRecord | undefined, isAway: boolean): ClusterMember
   return isAway ? 'offline' : record.state
 }
 
+/**
+ * Returns `voter` if the node is a voter in the current Raft configuration, and `learner`
+ * otherwise.
+ */
 export function roleOf(membership: ClusterMembership, nodeId: NodeId): MemberRole {
   return membership.members.configuration.voters.includes(nodeId) ? 'voter' : 'learner'
 }
 
-/** Why the replica of this node takes no part in the cluster: it has stopped, its disk hangs, or its log is lost. Cheap. */
+/**
+ * Returns the error that keeps this node's replica from participating in the cluster: it has
+ * stopped, its disk is hung, or its log is lost. Returns undefined if there is none. It is cheap to
+ * call.
+ */
 export function replicaFailureOf(membership: ClusterMembership): DpsError | undefined {
   const status = membership.status()
   if (status === undefined ? membership.failure !== undefined : status.state === 'failed') {
@@ -198,7 +240,10 @@ export function replicaFailureOf(membership: ClusterMembership): DpsError | unde
   )
 }
 
-/** The problems that this node knows of without asking others. Cheap. */
+/**
+ * Returns the warnings that this node can determine without contacting other members. It is cheap
+ * to call.
+ */
 export function warningsOf(membership: ClusterMembership, loss?: QuorumLoss): ClusterWarning[] {
   const { current, members } = membership
   if (current.removed) {
@@ -299,7 +344,10 @@ export function warningsOf(membership: ClusterMembership, loss?: QuorumLoss): Cl
   return warnings
 }
 
-/** A warning for each wrong clock. It counts as a problem only on the node whose clock is wrong. */
+/**
+ * Returns a warning for each voter whose clock is wrong. It counts as a problem only on that node
+ * itself.
+ */
 export function clockWarnings(
   membership: ClusterMembership,
   deviations: readonly ClockDeviation[],
@@ -316,10 +364,13 @@ export function clockWarnings(
   })
 }
 
-/** A shorter gap at the start is a machine that was off for the night or the weekend. */
+/**
+ * Shortest time gap at startup that causes a warning. A shorter gap usually means that the machine
+ * was off overnight or for the weekend.
+ */
 const OFF_MS_USUAL = 3 * DAY_MS
 
-/** Says why the cluster's time may be wrong, and what this node does about it. */
+/** Returns warnings that explain why the cluster time may be wrong and how this node handles it. */
 export function timeWarnings(
   membership: ClusterMembership,
   doubt: TimeDoubt | undefined,
@@ -336,7 +387,8 @@ export function timeWarnings(
     const hint = `if the clock is right, there is nothing to do. Otherwise ${correct}`
     return [{ message, hint, problem: true }]
   }
-  // Only the leader deletes, and a member that returns to a running cluster has seen no jump.
+  // Only the leader deletes anything, and a member that returns to a running cluster has not seen
+  // the time jump.
   const isLeader = membership.status()?.role === 'leader'
   if (doubt.isAtStart && (doubt.sizeMs < OFF_MS_USUAL || !isLeader)) return []
   const what = doubt.isAtStart
@@ -360,7 +412,10 @@ function nameOf(membership: ClusterMembership, nodeId: NodeId): string {
   return membership.members.recordOf(nodeId)?.name || peerOf(nodeId)
 }
 
-/** Members that run, but take no part because they have another past. */
+/**
+ * Returns warnings for members that are running but not participating, because their history has
+ * diverged.
+ */
 function separateOnes(
   members: readonly ClusterMember[],
   probes: ReadonlyMap<string, Probe>,
@@ -372,14 +427,18 @@ function separateOnes(
       const message = `${who} has stepped aside: it has changes that this cluster has lost`
       return [{ message, hint: `see what to do on ${who}: dps-node status`, problem: false }]
     }
-    // A member that is only behind learns of the others from the leader, and is online meanwhile.
+    // A member that is merely behind learns about the others from the leader, and is online in the
+    // meantime.
     if (!strangers.includes(peerId) || state === 'online' || state === 'joining') return []
     const message = `${who} runs, but does not know this node: it may have been restored from a backup that is older than this member`
     return [{ message, hint: 'read docs/how-to/recovery.md', problem: false }]
   })
 }
 
-/** Members that keep the cluster from using the commands of its newest program: older ones, and those that may be. */
+/**
+ * Returns warnings for members that hold back new features, because they run an older version or
+ * are unreachable and might.
+ */
 function olderOnes(
   { replica }: ClusterMembership,
   members: readonly ClusterMember[],

@@ -1,7 +1,7 @@
 /**
- * The regular tasks of every member. The first member creates the record of its cluster. Each member keeps
- * its own addresses up to date in the node records. A node that hears no leader asks whether it is still a
- * member.
+ * Periodic tasks that run on every member. The first member creates the cluster record, each member
+ * keeps its own addresses up to date in its node record, and a node that hasn't heard from a leader
+ * asks the others whether it is still a member.
  */
 
 import {
@@ -24,9 +24,12 @@ export interface UpkeepComponents extends WorkerComponents {
   metadata: Pick<MetadataClient, 'execute'>
   network: ClusterNetwork | undefined
   client: MemberClient | undefined
-  /** Continues an import that a join left unfinished. */
+  /** Resumes an import that a join left unfinished. */
   resume(options: AbortOptions): Promise<void>
-  /** True during a join, a leave or a recovery, which then controls the membership. */
+  /**
+   * Returns true during a join, leave or recovery. That operation then has control of the
+   * membership.
+   */
   isMoving(): boolean
   timers: Timers
 }
@@ -36,34 +39,45 @@ export interface UpkeepInit {
   name: string
   currentName?(): string
   zone: string
-  /** The mode from this node's settings. */
+  /** The mode configured in this node's settings. */
   mode: string
-  /** True if a single command runs without a node. Its settings are not those of the node. */
+  /**
+   * True if a single CLI command is running without a node. Its settings may differ from the
+   * node's.
+   */
   lazy: boolean
 }
 
-/** Milliseconds between regular checks, which find changed addresses and names of this machine. */
+/** Interval between routine checks, which detect changes to this machine's addresses and name. */
 const LOOK_MS = 30_000
-/** Milliseconds until the leader asks again whether all members were updated. */
+/** Interval at which the leader checks whether all members have been updated. */
 const LEVEL_MS = 5_000
-/** Milliseconds until the next check while there is no leader, and after a failure. */
+/** Delay before the next check while there is no leader, or after a failure. */
 const RETRY_MS = 2_000
-/** Milliseconds without a leader until this node asks whether it was removed. Elections take less. */
+/**
+ * Time without a leader after which this node asks whether it was removed. It is longer than an
+ * election takes.
+ */
 const LEADERLESS_MS = 10_000
 const COMMAND_TIMEOUT_MS = 10_000
 
+/**
+ * Background task that keeps this node's record current, detects that the node was removed or
+ * superseded, and, on the leader, raises the feature level.
+ */
 export class ClusterUpkeep extends WorkerPart implements Part {
   readonly serviceId = 'cluster-upkeep'
   readonly #components: UpkeepComponents
   readonly #init: UpkeepInit
   protected readonly worker: PacedWorker
-  /** When this node last asked others whether it was removed, by its monotonic clock. */
+  /** Monotonic time at which this node last asked the others whether it was removed. */
   #askedMs = Number.NEGATIVE_INFINITY
   /**
-   * The replica whose log has contained this node as a member. After damage a new log doesn't contain it yet.
+   * The replica whose log has listed this node as a member. A new log that replaces a corrupt one
+   * doesn't list it yet, which must not be mistaken for a removal.
    */
   #wasIn: Replica | undefined
-  /** The addresses that the network already has, by peer id. */
+  /** The addresses that have already been passed to the network, keyed by peer id. */
   readonly #learnt = new Map<string, string>()
 
   constructor(components: UpkeepComponents, init: UpkeepInit) {
@@ -78,6 +92,7 @@ export class ClusterUpkeep extends WorkerPart implements Part {
     })
   }
 
+  /** Schedules the tasks to run now, without waiting for them. */
   wake(): void {
     this.worker.wake()
   }
@@ -101,7 +116,8 @@ export class ClusterUpkeep extends WorkerPart implements Part {
     const { membership, isMoving, resume } = this.#components
     await this.#shareAddresses()
     const status = membership.status()
-    // A node that has stepped aside keeps its replica open, even after a removal: its files must stay readable.
+    // A node that has fenced itself keeps its replica open even after a removal, because its files
+    // must stay readable.
     if (status === undefined || status.diverged || isMoving()) return
     if (await this.#checkRemoved(signal)) return
     if (status.leader === undefined) return
@@ -116,7 +132,10 @@ export class ClusterUpkeep extends WorkerPart implements Part {
     if (membership.current.pendingImport !== undefined) await resume({ signal })
   }
 
-  /** Creates the record of the cluster. Without this record, only its first member can be the leader. */
+  /**
+   * Creates the cluster record if it doesn't exist yet. Until it exists, only the cluster's first
+   * member can be the leader.
+   */
   async #createCluster(signal: AbortSignal): Promise<void> {
     const { membership, metadata } = this.#components
     const { current, replica } = membership
@@ -130,8 +149,9 @@ export class ClusterUpkeep extends WorkerPart implements Part {
   }
 
   /**
-   * Allows new commands as soon as the programs of all members know them. A command that runs without a node leaves the
-   * level alone, because listing a drive with a newer program must not lock out the one that normally serves it.
+   * Raises the feature level, which enables new commands, as soon as all members support it. A CLI
+   * command that runs without a node never raises it, because merely listing a drive with a newer
+   * program must not lock out the version that normally serves it.
    */
   async #raiseLevel(signal: AbortSignal): Promise<void> {
     const { membership, metadata, client } = this.#components
@@ -141,7 +161,7 @@ export class ClusterUpkeep extends WorkerPart implements Part {
     const levels = await Promise.all(
       membership.members.others().map(async (peerId) => {
         const probe = await client?.probe(peerId, clusterId, { signal }).catch(() => undefined)
-        // A member that doesn't answer may be old.
+        // A member that doesn't respond may be running an old version.
         return probe?.level ?? 0
       }),
     )
@@ -152,8 +172,8 @@ export class ClusterUpkeep extends WorkerPart implements Part {
   }
 
   /**
-   * Applies a changed mode from the settings. Only in a cluster of one may the settings change the cluster's
-   * mode.
+   * Updates the cluster's mode if the setting has changed. Only a single-node cluster takes its
+   * mode from the settings.
    */
   async #setMode(signal: AbortSignal): Promise<void> {
     const { membership, metadata } = this.#components
@@ -182,7 +202,7 @@ export class ClusterUpkeep extends WorkerPart implements Part {
     const zone = record.isZoneSet ? record.zone : own.zone
     const same =
       record.addrs.length === addrs.length && addrs.every((a) => record.addrs.includes(a))
-    // A single command without a running node has no addresses and must not change the record.
+    // A CLI command that runs without a node has no addresses, and must not change the record.
     if (addrs.length === 0 || (same && record.name === name && record.zone === zone)) return
     const member = { peerId: record.peerId, incarnation: record.incarnation }
     await metadata.execute(
@@ -191,7 +211,7 @@ export class ClusterUpkeep extends WorkerPart implements Part {
     )
   }
 
-  /** Updates the MAC addresses in this node's record, by which others can wake it. */
+  /** Updates the MAC addresses in this node's record, which other members use to wake it up. */
   async #reportMacs(signal: AbortSignal): Promise<void> {
     const { membership, metadata, network } = this.#components
     const record = membership.members.recordOf(membership.current.nodeId)
@@ -208,7 +228,10 @@ export class ClusterUpkeep extends WorkerPart implements Part {
     return { name: currentName?.() ?? name, zone, addrs: this.#components.network?.addrs() ?? [] }
   }
 
-  /** Gives the network the addresses of all members, so that it can connect to them without the DHT. */
+  /**
+   * Passes the addresses of all members to the network, so that it can connect to them without the
+   * DHT.
+   */
   async #shareAddresses(): Promise<void> {
     const { membership, network } = this.#components
     if (network === undefined) return
@@ -222,7 +245,11 @@ export class ClusterUpkeep extends WorkerPart implements Part {
     }
   }
 
-  /** @returns whether this node was removed or fenced */
+  /**
+   * Checks whether this node was removed from the cluster or superseded, and records it if so.
+   *
+   * @returns true if this node was removed or fenced
+   */
   async #checkRemoved(signal: AbortSignal): Promise<boolean> {
     const { membership, clock } = this.#components
     const status = membership.status()
@@ -245,10 +272,11 @@ export class ClusterUpkeep extends WorkerPart implements Part {
   }
 
   /**
-   * Asks the silent members whether they have recovered the cluster without this node. A node that has a leader would
-   * otherwise go on accepting changes that the new cluster never gets.
+   * Asks the members that appear to be offline whether they have recovered the cluster without this
+   * node, and fences this node if so. A node that has a leader would otherwise continue to accept
+   * changes that the new cluster never receives.
    *
-   * @returns whether this node is fenced now
+   * @returns true if this node is now fenced
    */
   async #checkSuperseded(signal: AbortSignal): Promise<boolean> {
     const { membership, client } = this.#components
@@ -264,7 +292,10 @@ export class ClusterUpkeep extends WorkerPart implements Part {
     return indexes.length > 0
   }
 
-  /** The peer ids of the members that the leader doesn't hear. After a start, the records don't show that yet. */
+  /**
+   * Returns the peer ids of the members that the leader is not hearing from. It also uses the
+   * replication progress, because the records are out of date right after startup.
+   */
   #silentMembers(): string[] {
     const { membership } = this.#components
     const status = membership.status()
@@ -296,7 +327,8 @@ export class ClusterUpkeep extends WorkerPart implements Part {
         await membership.setRemoved(current)
         return true
       }
-      // Includes members that joined while this node was away. Without this it would ignore their messages.
+      // The list includes members that joined while this node was offline. Without it, this node
+      // would ignore their messages.
       membership.members.setNamedByOthers(
         standing.members.filter((member) => member.nodeId !== nodeId),
       )
@@ -309,7 +341,9 @@ function incarnationOf(nodeId: string): number {
   return Number(nodeId.slice(nodeId.lastIndexOf(':') + 1))
 }
 
-/** The feature level in the state. */
+/**
+ * Returns the feature level recorded in the state, or this program's level if there is no replica.
+ */
 function featureLevelOf({ replica }: ClusterMembership): number {
   return replica === undefined ? programLevel() : readFeatureLevel(replica.machine)
 }

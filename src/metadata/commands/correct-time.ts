@@ -1,6 +1,7 @@
 /**
- * `correctTime` and `correctDates`: after a wrong clock was corrected, they correct the state's time, and the dates
- * that the clock has written into records. Pure.
+ * The `correctTime` and `correctDates` commands. After a wrong clock has been fixed, they correct
+ * the time in the state and the timestamps that were written to records while the clock was wrong.
+ * All functions are pure.
  */
 
 import * as wire from '../../wire/state/messages.js'
@@ -38,16 +39,20 @@ import { RETAINED, RETAINED_KEY, RETENTION, RETENTION_KEY } from '../seals/index
 import { DEVICE_RECORDS, LOGINS, QUESTION_RECORDS, TOKENS } from '../users/index.js'
 
 const CORRECTION_KEY = keyOf(PREFIX.meta, 'time')
-/** The most records that one command corrects. */
+/** Maximum number of records that one `correctDates` command corrects. */
 export const CORRECTED_MAX = 256
 
 const CORRECTION = recordCodec('a correction of the time', wire.TimeCorrection)
 
+/** Returns the time correction that is in progress, or undefined if there is none. */
 export function readCorrection(state: Getter): TimeCorrection | undefined {
   return state.get(CORRECTION_KEY)?.record(CORRECTION)
 }
 
-/** Corrects single dates. A date that is right, or was corrected before, stays as it is. */
+/**
+ * Applies a time correction to individual timestamps. A timestamp that is right, or has already
+ * been corrected, is left unchanged.
+ */
 export class Dates {
   readonly #correction: TimeCorrection
   readonly nowMs: number
@@ -57,42 +62,48 @@ export class Dates {
     this.nowMs = nowMs
   }
 
-  /** For the date of an event. */
+  /** Corrects the timestamp, in milliseconds, of an event that has already happened. */
   past(timeMs: number): number {
     const { shiftMs, notBeforeMs, beyondMs = 0, atMs } = this.#correction
-    // After a clock that was behind, the wrong dates are much nearer to its time than to the right one.
+    // If the clock was behind, the wrong timestamps are much closer to its time than to the correct
+    // time.
     const isWrong = shiftMs < 0 ? timeMs > this.nowMs : timeMs < atMs - shiftMs / 2
     if (!isWrong) return timeMs
-    // If the clock was wrong in several ways, the latest possible date keeps things for long enough.
+    // If the clock was wrong in several ways, use the latest possible timestamp, so that nothing
+    // expires too early.
     const byMs = timeMs + shiftMs < notBeforeMs ? -beyondMs : shiftMs
     return Math.min(atMs, Math.max(0, timeMs + byMs))
   }
 
+  /** Corrects the timestamp of a past event that is given in nanoseconds. See {@link past}. */
   pastNs(timeNs: bigint): bigint {
     const timeMs = Number(timeNs / 1_000_000n)
     return timeNs + BigInt(this.past(timeMs) - timeMs) * 1_000_000n
   }
 
-  /** For a deadline that was set at the date `setMs`, or later. */
+  /** Corrects a deadline that was set at the time `setMs` or later. */
   deadline(timeMs: number, setMs: number): number {
     return timeMs > setMs ? timeMs + this.past(setMs) - setMs : timeMs
   }
 
-  /** For a deadline of which it is not known when it was set. It may come too soon. */
+  /** Corrects a deadline without knowing when it was set. The result may be too early. */
   shortDeadline(timeMs: number): number {
     const { shiftMs, notBeforeMs, beyondMs = 0, atMs } = this.#correction
     const isWrong = shiftMs < 0 ? timeMs + shiftMs >= notBeforeMs : timeMs < atMs - shiftMs / 2
     return isWrong ? timeMs + shiftMs : Math.max(0, timeMs - beyondMs)
   }
 
-  /** For the end of a lease, which its holder renews. */
+  /** Corrects the expiry time of a lease that its holder keeps renewing. */
   lease(timeMs: number, ttlMsMax: number): number {
     if (this.#correction.shiftMs < 0) return Math.min(timeMs, this.nowMs + ttlMsMax)
     return this.shortDeadline(timeMs)
   }
 }
 
-/** Programs may give a file any time. Only one that is about the time of the change is from the clock. */
+/**
+ * Corrects an entry's ctime and mtime. Programs can set any mtime, so the mtime is assumed to come
+ * from the clock, and is corrected, only if it is within a minute of the ctime.
+ */
 function timesOf(
   dates: Dates,
   { attributes, ctimeNs }: { attributes: Attributes; ctimeNs: bigint },
@@ -124,8 +135,9 @@ function withCodec<T>(codec: RecordCodec<T>, correct: (dates: Dates, record: T) 
 }
 
 /**
- * The records whose dates decide something, by the beginning of their keys. They are corrected in this order: first
- * those that give access, and last the record by which the leader sees that a correction is needed.
+ * Correction functions, keyed by key prefix, for the records whose timestamps affect decisions.
+ * Records are corrected in this order: first those that grant access, and last the record from
+ * which the leader detects that a correction is needed.
  */
 export const DATED_RECORDS: Readonly<Record<KeyText, Correct>> = {
   [PREFIX.tokens]: (dates, bytes) => {
@@ -197,7 +209,9 @@ export const DATED_RECORDS: Readonly<Record<KeyText, Correct>> = {
   },
 }
 
-/** Returns the record with corrected dates. Undefined if it has no wrong ones. */
+/**
+ * Returns the encoded record with its timestamps corrected, or undefined if none of them is wrong.
+ */
 export function correctedRecord(
   dates: Dates,
   key: KeyText,
@@ -250,12 +264,17 @@ function moveExpiry(view: Draft, key: Uint8Array, before: Uint8Array, after: Uin
 
 export const TIME_COMMANDS = [correctTime, correctDates] as const
 
-/** Describes how the dates that were written by a wrong clock must change. */
+/** Describes how to correct the timestamps that were written while a clock was wrong. */
 export interface TimeShift {
-  /** Negative if the clock was ahead. */
+  /** Milliseconds to add to a wrong timestamp. It is negative if the clock was ahead. */
   shiftMs: number
-  /** The clock was right until this time, so no corrected date is earlier. 0 if it is not known. */
+  /**
+   * Time until which the clock was right, so no corrected timestamp is earlier. 0 if it is unknown.
+   */
   notBeforeMs: number
-  /** How far the time goes back in addition to the unconfirmed jumps. Dates from before them move only this far. */
+  /**
+   * How far the time moves back beyond the unconfirmed jumps, in milliseconds. Timestamps from
+   * before those jumps move back only by this amount.
+   */
   beyondMs?: number
 }

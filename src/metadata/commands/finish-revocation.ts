@@ -1,4 +1,4 @@
-/** `finishRevocation`: the last step after a node was removed. Pure. */
+/** The `finishRevocation` command, which is the last step in removing a node. It is pure. */
 
 import { DpsError } from '../../base/index.js'
 import * as wire from '../../wire/state/messages.js'
@@ -7,7 +7,10 @@ import { NODE_RECORDS, nodeKey, nodeText, readNode } from '../members/index.js'
 import { HISTORY_KEY_KEY } from '../seals/index.js'
 import { retireAuthority } from '../users/index.js'
 
-/** One command replaces the keys and notes that this is done. So it happens exactly once, whichever leader fails. */
+/**
+ * Rotates the keys that a lost node had, and marks the node's revocation as complete. Doing both in
+ * one command ensures that the rotation happens exactly once, even if leaders fail.
+ */
 export const finishRevocation = defineCommand({
   type: 'finishRevocation',
   tag: 202,

@@ -20,7 +20,7 @@ import { finishRevocation } from './finish-revocation.js'
 import { seal } from './seal.js'
 import { SESSION_COMMANDS } from './sessions.js'
 
-/** Each folder defines its own commands. */
+/** The handlers of all commands. Each module defines its own commands. */
 export const COMMANDS = [
   raiseLevel,
   noteSetBack,
@@ -46,7 +46,10 @@ export const COMMANDS = [
 type Handlers = (typeof COMMANDS)[number]
 type HandlerOf<T extends CommandType> = Extract<Handlers, { readonly type: T }>
 
-/** Any command that can change the replicated state: its `type`, and the fields of its request. */
+/**
+ * Any command that can change the replicated state, consisting of its `type` and the fields of its
+ * request.
+ */
 export type Command = Handlers extends infer H
   ? H extends CommandHandler<infer T, infer C, infer _R>
     ? C & { type: T }
@@ -54,5 +57,5 @@ export type Command = Handlers extends infer H
   : never
 export type CommandType = Handlers['type']
 export type CommandOf<T extends CommandType> = Extract<Command, { type: T }>
-/** The answer of a command that succeeded. */
+/** The result of a successful command of type `T`. */
 export type ResultOf<T extends CommandType> = ReturnType<HandlerOf<T>['apply']>

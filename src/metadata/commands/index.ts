@@ -1,4 +1,4 @@
-/** The table of all commands, and the commands that concern the records of several folders. */
+/** The table of all commands, plus the commands that touch the records of several modules. */
 
 export type { TimeCorrection } from '../../wire/state/types.js'
 export {

@@ -1,4 +1,7 @@
-/** `seal`: every member takes a snapshot of the state at this log entry, and computes its root. */
+/**
+ * The `seal` command, which makes every member take a snapshot of the state at this log entry and
+ * compute its root hash.
+ */
 
 import { DpsError } from '../../base/index.js'
 import { blockHash, NO_BLOCK } from '../../chain/index.js'
@@ -54,7 +57,8 @@ export const seal = defineCommand({
 function positionAfter(before: SealRecord | undefined): { height: number; previous: string } {
   if (before === undefined) return { height: 1, previous: NO_BLOCK }
   const root = agreedRoot(before)
-  // Without a majority there is no block, so the next seal takes its place.
+  // If no majority agreed on the root, the previous seal produced no block, so this seal takes its
+  // place.
   if (root === undefined) return before.block
   return { height: before.block.height + 1, previous: blockHash(blockText(before, root)) }
 }

@@ -1,5 +1,6 @@
 /**
- * The commands that open and expire sessions. A session's id is the index of the log entry that opened it.
+ * The commands that open and expire client sessions. A session's id is the index of the log entry
+ * that opened it.
  */
 import * as wire from '../../wire/state/messages.js'
 import {
@@ -16,7 +17,7 @@ const openSession = defineCommand({
   request: wire.OpenSession,
   result: wire.OpenSessionResult,
   audit: null,
-  // If this is applied twice, one session stays unused and expires.
+  // If this command is applied twice, one of the two sessions is never used and expires.
   apply: ({ view, index, timeMs }) => {
     const record = { lowest: 1, highest: 0, activeMs: timeMs }
     view.putRecord(sessionKey(index), record, SESSIONS)
@@ -24,7 +25,10 @@ const openSession = defineCommand({
   },
 })
 
-/** The most keys that one command removes. More would delay the commands behind it. */
+/**
+ * Maximum number of keys that one command deletes. A larger batch would delay the commands queued
+ * behind it.
+ */
 const EXPIRE_KEYS_MAX = 4 * 4096
 
 const expireSessions = defineCommand({

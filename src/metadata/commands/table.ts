@@ -1,4 +1,4 @@
-/** Looks commands up by their type or number. */
+/** Looks up command handlers by type or by tag. */
 import { DpsError } from '../../base/index.js'
 import { recordDeed } from '../audit/index.js'
 import { type AnyHandler, programLevel, requiredLevel } from '../machine/index.js'
@@ -14,7 +14,10 @@ for (const handler of COMMANDS as readonly AnyHandler[]) {
   byTag.set(handler.tag, withRightsCheck(withAudit(handler)))
 }
 
-/** Every command is refused if its caller has lost the right to it, also through a node that didn't know this yet. */
+/**
+ * Wraps a handler so that its command is rejected if the caller has lost the necessary rights, even
+ * if the node that proposed it didn't know that yet.
+ */
 function withRightsCheck(handler: AnyHandler): AnyHandler {
   return {
     ...handler,
@@ -29,7 +32,7 @@ function withRightsCheck(handler: AnyHandler): AnyHandler {
   }
 }
 
-/** Lets a handler record its command in the audit log, in the same step as the change. */
+/** Wraps a handler so that its command is recorded in the audit log, atomically with the change. */
 function withAudit(handler: AnyHandler): AnyHandler {
   if (handler.audit === undefined) return handler
   return {
@@ -47,12 +50,15 @@ function withAudit(handler: AnyHandler): AnyHandler {
   }
 }
 
-/** Whether commands of this type need a proposer. */
+/**
+ * Checks whether commands of this type are recorded in the audit log, and therefore need a
+ * proposer.
+ */
 export function isAudited(type: string): boolean {
   return byType.get(type)?.audit !== undefined
 }
 
-/** An encoded command. */
+/** An encoded command, with the tag and version that identify its handler. */
 export interface WireCommand {
   tag: number
   version: number
@@ -60,9 +66,9 @@ export interface WireCommand {
 }
 
 /**
- * Encodes the command in the newest version that all members know.
+ * Encodes a command in the newest version that all members support.
  *
- * @param level the level of the cluster
+ * @param level the feature level of the cluster
  * @throws FAILED_PRECONDITION if some members are too old for the command
  */
 export function encodeCommand(command: Command, level = programLevel()): WireCommand {
@@ -78,7 +84,11 @@ export function encodeCommand(command: Command, level = programLevel()): WireCom
   )
 }
 
-/** @throws UNIMPLEMENTED for a command, or a version of it, that only newer programs know */
+/**
+ * Returns the handler for an encoded command.
+ *
+ * @throws UNIMPLEMENTED if only newer programs know the command or this version of it
+ */
 export function handlerOf({ tag, version }: Pick<WireCommand, 'tag' | 'version'>): AnyHandler {
   const handler = byTag.get(tag)
   if (handler === undefined || version > (handler.version ?? 1)) {
@@ -89,6 +99,7 @@ export function handlerOf({ tag, version }: Pick<WireCommand, 'tag' | 'version'>
   return handler
 }
 
+/** Decodes the result of a command of the given type. */
 export function decodeResult<T extends CommandType>(type: T, bytes: Uint8Array): ResultOf<T> {
   return byType.get(type)!.decodeResult(bytes) as ResultOf<T>
 }

@@ -1,9 +1,12 @@
 /**
- * The latest changes of the ledger, as a ring of pages in the state. A node that saves something derived from the
- * ledger saves its position here too. After a restart or a snapshot it then reads only what has changed since. Pure.
+ * A log of the most recent changes to the ledger, stored in the replicated state as a ring buffer
+ * of pages. A node that persists data derived from the ledger also persists its position in this
+ * log. After a restart or a snapshot installation, it then only needs to read what has changed
+ * since. This module is pure.
  *
- * A position has a hash of all changes before it. So it is not found in a state with another past, or in one that was
- * restored from an earlier backup. See docs/decisions/0129-a-start-reads-what-has-changed.md.
+ * A position includes a hash of all changes before it, so it won't be found in a state whose
+ * history has diverged, or in one that was restored from an older backup. See
+ * docs/decisions/0129-a-start-reads-what-has-changed.md.
  */
 
 import { sha256 } from '../../content/index.js'
@@ -18,24 +21,27 @@ import {
   recordCodec,
 } from '../machine/index.js'
 
-/** Each change writes the open page again, so it is small. */
+/** Number of changes per page. It is small because every change rewrites the open page. */
 const PAGE_CHANGES = 32
-/** The ring has 65,536 changes, in about 5 MB. */
+/** Number of pages in the ring buffer, which holds 65,536 changes in about 5 MB. */
 const PAGES = 2048
 
 const LEDGER_PAGES = recordCodec('changes of the ledger', wire.LedgerPage)
 const OPEN_KEY = keyOf(PREFIX.ledgerChanges, 'open')
 const FIRST_PAGE: LedgerPage = { number: 0, before: '', changes: [] }
 
-/** A place between two changes. It can be saved as JSON. */
+/** A position between two changes in the ledger's change log. It can be serialized as JSON. */
 export interface LedgerPosition {
   page: number
-  /** The number of the page's changes that are before this place. */
+  /** The number of changes in the page that precede this position. */
   changes: number
   hash: string
 }
 
-/** Notes that a command has written the key of an extent, of one of its contents, or of one of its placements. */
+/**
+ * Records that a command wrote the key of an extent, of a content record in an extent, or of an
+ * extent's placement.
+ */
 export function noteChange(records: RecordDraft, change: LedgerChange): void {
   const open = records.slot(OPEN_KEY, LEDGER_PAGES, FIRST_PAGE)
   const page = open.now!
@@ -48,12 +54,15 @@ export function noteChange(records: RecordDraft, change: LedgerChange): void {
   records.set(open, { number: page.number + 1, before: endOfPage(page).hash, changes: [change] })
 }
 
-/** The page with the latest change. It is cheap to get and never changes; {@link endOfPage} makes a position of it. */
+/**
+ * Returns the page that contains the most recent change. The page is cheap to get and immutable;
+ * use {@link endOfPage} to turn it into a position.
+ */
 export function latestLedgerPage(state: Getter): LedgerPage {
   return state.get(OPEN_KEY)?.record(LEDGER_PAGES) ?? FIRST_PAGE
 }
 
-/** The position after the page's last change. */
+/** Returns the position just after the page's last change. */
 export function endOfPage({ number, before, changes }: LedgerPage): LedgerPosition {
   const lines = changes.map(({ index, timeMs, key }) => `${index} ${timeMs} ${key}`)
   const digest = sha256(Buffer.from([before, ...lines].join('\n')))
@@ -61,12 +70,13 @@ export function endOfPage({ number, before, changes }: LedgerPage): LedgerPositi
 }
 
 /**
- * The keys that were written after a position, each once.
+ * Returns the keys that were written after a position, without duplicates.
  *
- * @returns undefined if this state has not passed the position, or no longer has all changes since
+ * @returns undefined if the position is not in this state's history, or if the changes since then
+ *   have been overwritten
  */
 export function ledgerKeysSince(state: Getter, from: LedgerPosition): KeyText[] | undefined {
-  // A saved position may be damaged.
+  // A persisted position may be corrupt.
   if (!Number.isSafeInteger(from.page) || from.page < 0) return undefined
   const latest = latestLedgerPage(state)
   const pageAt = (number: number) =>
@@ -82,7 +92,10 @@ export function ledgerKeysSince(state: Getter, from: LedgerPosition): KeyText[] 
   return [...keys]
 }
 
-/** Whether this state is known not to have passed a position. That means that it was rolled back. */
+/**
+ * Checks whether a position is provably absent from this state's history, which means that the
+ * state was rolled back. Returns false if the position is too old to tell.
+ */
 export function hasLedgerLost(state: Getter, position: LedgerPosition): boolean {
   const isKept = latestLedgerPage(state).number - position.page < PAGES
   return isKept && ledgerKeysSince(state, position) === undefined

@@ -1,4 +1,7 @@
-/** The records of contents and extents. `protos/dps/state/v1/contents.proto` describes their fields. */
+/**
+ * Codecs for content and extent records. Their fields are documented in
+ * `protos/dps/state/v1/contents.proto`.
+ */
 
 import * as wire from '../../wire/state/messages.js'
 import { recordCodec } from '../machine/index.js'
@@ -9,7 +12,7 @@ export const SEGMENTS = recordCodec('segments', wire.SegmentPage)
 
 export const EXTENTS = recordCodec('an extent', wire.ExtentRecord)
 
-/** The number of the next new extent. */
+/** Codec for the counter that holds the next unused extent number. */
 export const NEXT_EXTENT = recordCodec('the next extent', wire.Counter)
 
 export const OPEN_EXTENTS = recordCodec('the open extents', wire.Numbers)

@@ -1,4 +1,7 @@
-/** Cold contents have no holders. Their bytes are only in a vault. Pure. */
+/**
+ * Rules and totals for cold content, which has no holders because its data is stored only in a
+ * vault. This module is pure.
+ */
 
 import * as wire from '../../wire/state/messages.js'
 import type { ColdRule, ColdTotals, ContentRecord, VaultRecord } from '../../wire/state/types.js'
@@ -13,30 +16,38 @@ export const COLD_TOTALS = recordCodec('the cold totals', wire.ColdTotals)
 export const VAULTS = recordCodec('the vaults', wire.VaultRecords)
 export const VAULTS_KEY = keyOf(PREFIX.meta, 'vaults')
 
+/** Returns the records of all vaults that are configured in the cluster. */
 export function listVaults(state: Getter): readonly VaultRecord[] {
   return state.get(VAULTS_KEY)?.record(VAULTS) ?? []
 }
 
-/** The vault to which contents move when the disks fill. Undefined if there is none. */
+/**
+ * Returns the overflow vault, which receives content when the disks fill up, or undefined if there
+ * is none.
+ */
 export function overflowVaultOf(state: Getter): VaultRecord | undefined {
   return listVaults(state).find(({ settings }) => settings.isOverflow)
 }
 
+/** Returns the key of the record with the totals of a vault's cold content. */
 export function coldTotalsKey(vault: string): KeyText {
   return keyOf(PREFIX.coldTotals, vault)
 }
 
-/** Whether the vault with this name has the only copy of any file, or of a part of one. */
+/** Checks whether the named vault holds the only copy of any file or part of a file. */
 export function hasColdContents(state: Getter, vault: string): boolean {
   return state.get(coldTotalsKey(vault)) !== undefined
 }
 
-/** The number and size of the cold contents in the vault with this name. */
+/** Returns the count and total size of the cold content in the named vault. */
 export function coldTotalsOf(state: Getter, vault: string): ColdTotals {
   return state.get(coldTotalsKey(vault))?.record(COLD_TOTALS) ?? NO_TOTALS
 }
 
-/** The totals with one cold content more or less. Undefined if none is left. */
+/**
+ * Returns the totals after adding (`by` is 1) or removing (`by` is -1) one cold content record, or
+ * undefined if no cold content remains.
+ */
 export function countCold(
   before: ColdTotals | undefined,
   { sizeBytes, fault, policies }: ContentRecord,
@@ -55,12 +66,14 @@ export function countCold(
 }
 
 /**
- * The vault to which a content moves, and after what time. Undefined if it must have holders: it is empty, pinned, a
- * slice or the index of a file, or not all of its policies name the same vault.
+ * Returns the rule that specifies which vault a content record moves to, and after how long.
+ * Returns undefined if it must stay on its holders: it is empty, pinned, a slice or a file's index,
+ * or its policies don't all specify the same vault.
  *
- * With an overflow, contents that no policy keeps local have a rule for it, whose time is infinite.
+ * If there is an overflow vault, content that no policy keeps local gets a rule for that vault with
+ * an infinite delay.
  *
- * @param vault decides between the vault of the policies and the overflow, if both may have the content
+ * @param vault chooses between the policies' vault and the overflow vault if both are eligible
  */
 export function coldRuleOf(
   state: Getter,
@@ -86,7 +99,10 @@ function ruleOfPolicies(state: Getter, content: ContentRecord): ColdRule | undef
   return { vault, afterMs: Math.max(...rules.map((rule) => rule!.afterMs)) }
 }
 
-/** Peers fetch public files from holders. Past versions are neither public nor kept local. */
+/**
+ * Checks whether a policy keeps the content on the nodes. That includes public files, because peers
+ * fetch them from holders. Earlier versions are never public or kept local.
+ */
 function isKeptLocal(state: Getter, { policies }: ContentRecord): boolean {
   return policies.some(({ policy }) => {
     const { keepLocal, announce } = policiesOf(state)(plainPolicy(policy))
@@ -95,8 +111,9 @@ function isKeptLocal(state: Getter, { policies }: ContentRecord): boolean {
 }
 
 /**
- * Whether the index of tiers must have a content that is not cold. With an overflow it also has those that are kept
- * local, so a change of their policy needs no search for them.
+ * Checks whether a content record that is not cold needs a last-use time, and thus a row in the
+ * tier index. With an overflow vault, this includes content that is kept local, so that changing
+ * its policy doesn't require a scan to find it.
  */
 export function hasTimeOfUse(state: Getter, content: ContentRecord): boolean {
   if (listVaults(state).length === 0) return false

@@ -1,6 +1,7 @@
 /**
- * Counts all extents by their holders. Few combinations of holders exist, so it takes microseconds to find out how
- * safe the files are and which extents need another holder. The index takes 12 bytes for each extent.
+ * An in-memory index that groups all extents by their holders. There are only a few distinct
+ * combinations of holders, so it takes just microseconds to determine how much redundancy the files
+ * have and which extents need another holder. The index uses 12 bytes per extent.
  */
 
 import { type AbortOptions, crc32c } from '../../base/index.js'
@@ -16,11 +17,16 @@ import type { ExtentNumber } from './types.js'
 export interface GroupHolder {
   peerId: string
   state: HolderState
-  /** True if it has all files of the extent, or its slice. */
+  /**
+   * True if the holder has all files of the extent, or its slice if the extent is erasure coded.
+   */
   isComplete: boolean
-  /** The number of the slice. Groups have it only if some holder is leaving, because only then can two be equal. */
+  /**
+   * The slice number. In groups it is set only if some holder is leaving, because only then can two
+   * holders have the same slice.
+   */
   slice?: number
-  /** Set for an extra slice on a spare. */
+  /** True if this is an extra slice stored on a spare node. */
   isSpare?: true
 }
 
@@ -28,15 +34,18 @@ interface GroupKey {
   /** Sorted by peer id. */
   readonly holders: readonly GroupHolder[]
   readonly policies: readonly string[]
-  /** The number of slices from which erasure coded extents can be read; 0 for others. */
+  /** The number of slices needed to read an erasure-coded extent, or 0 for full copies. */
   readonly needed: number
-  /** Set for erasure coded extents that should be rewritten. */
+  /** True for erasure-coded extents that should be rewritten. */
   readonly isStale?: boolean
-  /** The largest number of holders that lack the same file. Only set if several holders lack files. */
+  /**
+   * The largest number of holders that are missing the same file. It is set only if several holders
+   * are missing files.
+   */
   readonly lackingMax?: number
 }
 
-/** Extents with the same holders in the same states, and the same policies. */
+/** A group of extents that have the same holders, holder states and policies. */
 export interface ExtentGroup extends GroupKey {
   /** The number of extents in the group. */
   extents: number
@@ -46,39 +55,52 @@ export interface ExtentGroup extends GroupKey {
 const PAGE_EXTENTS = 1024
 
 interface Page {
-  /** The number of each extent's group, or 0 if there is no such extent. */
+  /** The group number of each extent, or 0 if the extent doesn't exist. */
   groups: Uint32Array
   sizes: Float64Array
   extents: number
 }
 
-/** The text in the bytes of a saved index. */
+/** The JSON header of a serialized index. */
 interface SavedHead {
   position: LedgerPosition
-  /** By number. */
+  /** The groups, indexed by group number. */
   groups: (ExtentGroup | null)[]
   pages: [at: number, extents: number][]
 }
 
 const PAGE_BYTES = 12 * PAGE_EXTENTS
 
+/**
+ * Groups all extents by their holders and policies, so that redundancy can be assessed without
+ * scanning the extent records.
+ */
 export class ExtentIndex {
-  /** By number. The first number is never used. */
+  /** The groups, indexed by group number. Number 0 is never used. */
   readonly #groups: (ExtentGroup | undefined)[] = [undefined]
-  /** By the text of the key. */
+  /** Maps the string form of a group's key to its group number. */
   readonly #numbers = new Map<string, number>()
   readonly #unused: number[] = []
   readonly #pages = new Map<number, Page>()
-  /** Extents that have changed since `load` began. `load` skips them, because it may read older records. */
+  /**
+   * Extents that have changed since `load` started. `load` skips them, because its scan may return
+   * stale records.
+   */
   #changed: Set<ExtentNumber> | undefined
-  /** The record that was set last. Small files join the same extent one after the other. */
+  /**
+   * The most recently set record. It is cached because consecutive small files are added to the
+   * same extent.
+   */
   #last: { extent: ExtentNumber; record: ExtentRecord | undefined } | undefined
-  /** The policies of this replica. */
+  /** The storage policies as of this replica's state. */
   readonly policies = new PolicyTable()
-  /** All bytes that new holders have confirmed since `load`. */
+  /** Total number of bytes that new holders have confirmed since `load`. */
   copiedBytes = 0
 
-  /** Reads all extents. `update` must be called for all changes from the moment when this begins. */
+  /**
+   * Builds the index by scanning all extents. The caller must call `update` for every change from
+   * the moment the scan starts.
+   */
   async load(view: View, options: AbortOptions = {}): Promise<void> {
     const changed = new Set<ExtentNumber>()
     this.#changed = changed
@@ -92,12 +114,18 @@ export class ExtentIndex {
     this.#changed = undefined
   }
 
-  /** The size of the index in memory, and about that of {@link toBytes}. */
+  /**
+   * Size of the index in memory, in bytes. The output of {@link toBytes} is about the same size.
+   */
   get sizeBytes(): number {
     return this.#pages.size * PAGE_BYTES
   }
 
-  /** For {@link fromBytes}. See docs/internals/formats.md#meta. @param followed ends with a change that the index has followed */
+  /**
+   * Serializes the index for {@link fromBytes}. See docs/internals/formats.md#meta.
+   *
+   * @param followed a ledger page whose last change has already been applied to the index
+   */
   toBytes(followed: LedgerPage): Uint8Array {
     const head: SavedHead = {
       position: endOfPage(followed),
@@ -112,10 +140,10 @@ export class ExtentIndex {
   }
 
   /**
-   * A saved index, with the changes that the state has had since. `update` must be called for all further ones, and
-   * `policies` must still be loaded.
+   * Restores a serialized index and applies the changes made to the state since it was saved. The
+   * caller must still load `policies`, and must call `update` for all later changes.
    *
-   * @returns undefined if the bytes are damaged, or if the state doesn't have their position
+   * @returns undefined if the data is corrupt, or if its position is not in the state's change log
    */
   static fromBytes(saved: Uint8Array, state: Getter): ExtentIndex | undefined {
     const bytes = Buffer.from(saved.buffer, saved.byteOffset, saved.byteLength)
@@ -140,8 +168,10 @@ export class ExtentIndex {
   }
 
   /**
-   * @param keys the keys that commands have written
-   * @returns whether an extent has changed
+   * Updates the index after commands have been applied.
+   *
+   * @param keys the keys that the commands wrote
+   * @returns whether any extent changed
    */
   update(keys: readonly KeyText[], state: Getter): boolean {
     let isChanged = false
@@ -156,11 +186,16 @@ export class ExtentIndex {
     return isChanged
   }
 
+  /** Returns all groups that contain at least one extent. */
   groups(): ExtentGroup[] {
     return [...this.#numbers.values()].map((number) => this.#groups[number]!)
   }
 
-  /** At most `limit` of the extents in these groups. @param skipped the number of extents to leave out at the start */
+  /**
+   * Returns up to `limit` extents that belong to the given groups.
+   *
+   * @param skipped the number of matching extents to skip first
+   */
   extentsIn(groups: ReadonlySet<ExtentGroup>, limit: number, skipped = 0): ExtentNumber[] {
     let toSkip = skipped
     const wanted = this.#groups.map((group) => group !== undefined && groups.has(group))
@@ -174,6 +209,7 @@ export class ExtentIndex {
     return found
   }
 
+  /** Returns the numbers of all extents that are larger than `sizeBytes`. */
   extentsLargerThan(sizeBytes: number): ExtentNumber[] {
     const found: ExtentNumber[] = []
     for (const [at, { sizes }] of this.#pages) {
@@ -234,7 +270,10 @@ export class ExtentIndex {
   }
 }
 
-/** True only if both records have the same key, which takes much longer to build. */
+/**
+ * Cheaply checks whether an extent stays in the same group, without building the much more
+ * expensive group key. It may return false even if the group is the same.
+ */
 function keepsGroup(before: ExtentRecord, after: ExtentRecord): boolean {
   const hasSameHolders = before.holders === after.holders && before.coding === after.coding
   return hasSameHolders && areSamePolicies(before.policies, after.policies)
@@ -260,7 +299,8 @@ function newPage(): Page {
 }
 
 function keyOf({ holders, policies, coding }: ExtentRecord): GroupKey {
-  // With these numbers in every key, there would be a group for each order of the same nodes.
+  // If every key included slice numbers, each permutation of the same nodes would form its own
+  // group.
   const hasNumbers = holders.some(({ state }) => state === 'leaving')
   const all = holders.map(groupHolder).map((each) => (hasNumbers ? each : withoutNumber(each)))
   return {
@@ -273,8 +313,10 @@ function keyOf({ holders, policies, coding }: ExtentRecord): GroupKey {
 }
 
 /**
- * `lackingMax` is the largest number of holders that lack the same file. It is left out unless several holders lack
- * files. After puts through different nodes, each holder may lack another file, although every file has its copies.
+ * Computes `lackingMax`, the largest number of holders that are missing the same file. It is
+ * omitted unless several holders are missing files. This matters because, after puts through
+ * different nodes, each holder may be missing a different file even though every file has enough
+ * copies.
  */
 export function mostHoldersMissing(holders: readonly Holder[]): Pick<GroupKey, 'lackingMax'> {
   const lacking = holders.filter(({ missing }) => missing.length > 0)
@@ -285,6 +327,10 @@ export function mostHoldersMissing(holders: readonly Holder[]): Pick<GroupKey, '
   return { lackingMax: Math.max(...counts.values()) }
 }
 
+/**
+ * Converts a holder to its form in a group, which records only whether files are missing and not
+ * which ones.
+ */
 export function groupHolder({ peerId, state, missing, slice, isSpare }: Holder): GroupHolder {
   const isComplete = missing.length === 0
   return {
@@ -300,7 +346,10 @@ function withoutNumber({ slice: _, ...holder }: GroupHolder): GroupHolder {
   return holder
 }
 
-/** Policies may contain any character, so they are at the end and have their lengths. */
+/**
+ * Returns a unique string for a group key. Policy names may contain any character, so they come
+ * last and are length-prefixed.
+ */
 function textOf({ holders, policies, needed, isStale, lackingMax }: GroupKey): string {
   const texts = holders.map(({ peerId, state, isComplete, slice, isSpare }) => {
     return `${peerId} ${state} ${isComplete} ${slice} ${isSpare}`

@@ -1,4 +1,21 @@
-/** Calculations with extents and their holders. Pure. */
+/**
+ * Pure functions for the ledger's policy references, redundancy calculations and holder state
+ * transitions. They perform no I/O and return new lists instead of modifying their arguments,
+ * because commands use them while being applied, and every replica must compute the same result.
+ *
+ * A content record counts its references per policy name. References from earlier versions, pins
+ * and segmented files are distinguished by a prefix on that name (`past:`, `pin:`, `segment:`,
+ * `index:`), and prefixes can be nested. One sorted list thus records both how the data must be
+ * stored and why it is being kept.
+ *
+ * A holder is `pending` until it has the data, `confirmed` once it does, and `leaving` while other
+ * nodes replace it. The transitions are designed so that moving an extent never reduces its
+ * redundancy: a leaving holder still counts as a copy, and is normally released only after all
+ * regular holders have all of their data.
+ *
+ * Redundancy is measured as the number of nodes that must fail to make an extent unreadable. It
+ * counts nodes rather than slices, because one node may hold several slices of the same extent.
+ */
 
 import { assert } from '../../base/index.js'
 import type {
@@ -13,7 +30,9 @@ import type {
 import { PAGE_SEGMENTS } from './limits.js'
 import type { FileId } from './types.js'
 
-/** Joins the records with the segments of a file. Undefined if there are none. */
+/**
+ * Concatenates the pages of a file's segment list. Returns undefined if the file has no segments.
+ */
 export function joinedPages(
   pageAt: (page: number) => readonly Segment[] | undefined,
 ): readonly Segment[] | undefined {
@@ -26,7 +45,10 @@ export function joinedPages(
   return segments
 }
 
-/** Changes the number of references of a policy. A policy without references is removed. */
+/**
+ * Returns `policies` with the reference count of one policy changed by `by`. A policy whose count
+ * drops to zero is removed.
+ */
 export function counted(
   policies: readonly PolicyReferences[],
   policy: string,
@@ -43,8 +65,8 @@ export function counted(
 }
 
 /**
- * The policy under which past versions refer to a content. It keeps the content in the same way, but doesn't decide
- * who may read it.
+ * Returns the policy name that earlier versions use to reference content. It stores the content in
+ * the same way as `policy`, but has no effect on who may read it.
  */
 export function pastPolicy(policy: string): string {
   return `${PAST}${policy}`
@@ -52,18 +74,24 @@ export function pastPolicy(policy: string): string {
 
 const PAST = 'past:'
 
+/**
+ * Checks whether a policy name denotes a reference from an earlier version. See {@link pastPolicy}.
+ */
 export function isPastPolicy(policy: string): boolean {
   return policy.startsWith(PAST)
 }
 
-/** Whether only past versions refer to a content or an extent with these policies, also through segmented files. */
+/**
+ * Checks whether content or an extent with these policies is referenced only by earlier versions,
+ * either directly or through segmented files.
+ */
 export function isOnlyPast(policies: readonly string[]): boolean {
   return policies.length > 0 && policies.every((policy) => `:${policy}`.includes(`:${PAST}`))
 }
 
 /**
- * The policy under which a pin of the cluster refers to a content. The content was published, so everybody may read it
- * unless a path keeps it private.
+ * Returns the policy name that a cluster pin uses to reference content. Pinned content was
+ * published, so anyone may read it unless a path keeps it private.
  */
 export function pinPolicy(policy: string): string {
   return `${PIN}${policy}`
@@ -71,62 +99,84 @@ export function pinPolicy(policy: string): string {
 
 const PIN = 'pin:'
 
+/** Checks whether a policy name denotes a reference from a cluster pin. See {@link pinPolicy}. */
 export function isPinPolicy(policy: string): boolean {
   return policy.startsWith(PIN)
 }
 
-/** Whether a pin refers to the content, or to a file of which it is a segment. */
+/** Checks whether the content is pinned, either directly or as a segment of a pinned file. */
 export function isKeptByPin({ policies }: Pick<ContentRecord, 'policies'>): boolean {
   return policies.some(({ policy }) => `:${policy}`.includes(`:${PIN}`))
 }
 
 /**
- * The policy under which a file refers to a segment. Like the policy of a past version, it doesn't decide who may read
- * the content.
+ * Returns the policy name that a file uses to reference one of its segments. Like the policy of an
+ * earlier version, it has no effect on who may read the content.
  *
- * @param reference the policy under which something refers to the file
+ * @param reference the policy name under which the file itself is referenced
  */
 export function segmentPolicy(reference: string, { isIndex }: { isIndex: boolean }): string {
   return `${isIndex ? INDEX : SEGMENT}${reference}`
 }
 
 const SEGMENT = 'segment:'
-/** An index is read first and changes with each version of its file, so it has whole copies under every policy. */
+/**
+ * Policy prefix for a file's index. An index is read first and changes with every version of its
+ * file, so it is stored as full copies under every policy.
+ */
 export const INDEX = 'index:'
 
+/**
+ * Checks whether a policy name denotes a file's reference to one of its segments or to its index.
+ */
 export function isSegmentPolicy(policy: string): boolean {
   return policy.startsWith(SEGMENT) || policy.startsWith(INDEX)
 }
 
-/** Whether an entry, a past version or a pin refers to the content. False for one that is only a segment. */
+/**
+ * Checks whether an entry, an earlier version or a pin references the content. Returns false if it
+ * is only used as a segment.
+ */
 export function isNamed(content: Pick<ContentRecord, 'policies'> | undefined): boolean {
   return content?.policies.some(({ policy }) => !isSegmentPolicy(policy)) ?? false
 }
 
-/** Whether a file or a transaction has the content as a segment. Then it can't have segments itself. */
+/**
+ * Checks whether a file or a transaction uses the content as a segment, in which case it can't be
+ * segmented itself.
+ */
 export function isSegment({ policies }: Pick<ContentRecord, 'policies'>): boolean {
   return policies.some(({ policy }) => isSegmentPolicy(policy))
 }
 
-/** Whether a content is used only as a segment of other files. False for an index, which stands for its file. */
+/**
+ * Checks whether the content is used only as a segment of other files. Returns false for an index,
+ * which represents its file.
+ */
 export function isOnlySegment(content: Pick<ContentRecord, 'policies'> | undefined): boolean {
   return content?.policies.every(({ policy }) => policy.startsWith(SEGMENT)) ?? false
 }
 
-/** A policy's name without the prefixes for past versions, pins and segments. The prefix of an index stays. */
+/**
+ * Strips the prefixes for earlier versions, pins and segments from a policy name. The index prefix
+ * is kept.
+ */
 export function plainPolicy(policy: string): string {
   if (policy.startsWith(INDEX)) return INDEX + plainPolicy(policy.slice(INDEX.length))
   const prefix = [PAST, PIN, SEGMENT].find((each) => policy.startsWith(each))
   return prefix === undefined ? policy : plainPolicy(policy.slice(prefix.length))
 }
 
-/** The names of a content's policies after {@link plainPolicy}, sorted and without duplicates. */
+/**
+ * Returns the names of the policies that determine how content is stored: normalized with
+ * {@link plainPolicy}, sorted and deduplicated.
+ */
 export function keepingPolicies({ policies }: Pick<ContentRecord, 'policies'>): string[] {
   const names = policies.map(({ policy }) => plainPolicy(policy))
   return names.length < 2 ? names : [...new Set(names)].sort()
 }
 
-/** Whether both lists have the same policies, however many references each one has. */
+/** Checks whether two lists contain the same policies, ignoring their reference counts. */
 export function areSamePolicies(
   some: readonly PolicyReferences[],
   others: readonly PolicyReferences[],
@@ -136,15 +186,17 @@ export function areSamePolicies(
   )
 }
 
-/** The number of the slice with this file_id, or undefined if it is a file. */
+/**
+ * Returns the position of `fileId` among the extent's slices, or undefined if it is not a slice.
+ */
 export function sliceNumber({ coding }: ExtentRecord, fileId: FileId): number | undefined {
   const number = coding?.slices.findIndex((each) => isSameFile(each, fileId)) ?? -1
   return number < 0 ? undefined : number
 }
 
 /**
- * The record of a node among the holders of an extent. A node has one for each of its slices.
- * This prefers a record that is pending, then one that stays.
+ * Returns a node's entry in an extent's list of holders. A node has one entry per slice; if there
+ * are several, a pending entry is preferred, followed by one that is not leaving.
  */
 export function holderOn(
   { holders }: Pick<ExtentRecord, 'holders'>,
@@ -155,7 +207,10 @@ export function holderOn(
   return pending ?? own.find(({ state }) => state !== 'leaving') ?? own[0]
 }
 
-/** The number of these holders' nodes that must fail before the extent can't be read. Pending holders don't count. */
+/**
+ * Returns how many of these holders' nodes must fail to make the extent unreadable. Pending holders
+ * are not counted.
+ */
 export function copiesOn(
   { coding }: { coding?: Pick<ExtentCoding, 'needed'> | undefined },
   holders: readonly Pick<Holder, 'peerId' | 'state' | 'slice'>[],
@@ -164,17 +219,19 @@ export function copiesOn(
   return lossesToDestroy(complete, coding?.needed ?? 0)
 }
 
-/** Whether an extent can be read from these of its holders. */
+/** Checks whether an extent can be read from the given holders. */
 export function isReadableFrom(...extent: Parameters<typeof copiesOn>): boolean {
   return copiesOn(...extent) > 0
 }
 
 /**
- * The smallest number of nodes whose loss makes an extent unreadable: 0 if it can't be read from these holders. If
- * several nodes have the same slice, the result may be too small, but never too large.
+ * Returns the smallest number of nodes whose loss makes an extent unreadable, or 0 if it already
+ * can't be read from these holders. If several nodes have the same slice, the result may be an
+ * underestimate, but never an overestimate.
  *
- * @param holders those that have their bytes. A slice without a number differs from all others
- * @param needed the number of slices from which the extent can be read; 0 for whole copies
+ * @param holders the holders that have their data. A slice without a number is assumed to differ
+ *   from all others
+ * @param needed the number of slices needed to read the extent, or 0 for full copies
  */
 export function lossesToDestroy(
   holders: readonly { peerId: string; slice?: number }[],
@@ -186,7 +243,7 @@ export function lossesToDestroy(
     const slice = each.slice ?? each
     nodesOfSlices.set(slice, [...(nodesOfSlices.get(slice) ?? []), each.peerId])
   }
-  // Each slice counts for one of its nodes: the one with the fewest so far.
+  // Attribute each slice to just one of its nodes: the one with the fewest slices so far.
   const counts = new Map<string, number>()
   const countOf = (peerId: string) => counts.get(peerId) ?? 0
   for (const nodes of [...nodesOfSlices.values()].sort((a, b) => a.length - b.length)) {
@@ -196,7 +253,10 @@ export function lossesToDestroy(
   return lossesOfSlices([...counts.values()], needed)
 }
 
-/** The smallest number of nodes whose loss leaves fewer than `needed` slices, if they have these numbers of slices. */
+/**
+ * Returns the smallest number of nodes whose loss leaves fewer than `needed` slices, given the
+ * number of slices on each node.
+ */
 export function lossesOfSlices(counts: readonly number[], needed: number): number {
   let left = counts.reduce((sum, count) => sum + count, 0)
   let losses = 0
@@ -208,29 +268,35 @@ export function lossesOfSlices(counts: readonly number[], needed: number): numbe
   return losses
 }
 
-/** Whether the holder has all bytes of this content in the extent. */
+/** Checks whether a holder of an extent has all of its data for the given file. */
 export function hasBytes({ state, missing }: Holder, fileId: FileId): boolean {
   return state !== 'pending' && !missing.some((each) => isSameFile(each, fileId))
 }
 
+/** Checks whether two file ids are equal. */
 export function isSameFile(a: FileId, b: FileId): boolean {
   return Buffer.compare(a, b) === 0
 }
 
+/**
+ * Creates the holder entries for a newly written extent. With `isCoded`, each holder's position in
+ * `placed` becomes its slice number.
+ */
 export function newHolders(placed: readonly PlacedHolder[], { isCoded = false } = {}): Holder[] {
   return placed.map(({ peerId, state }, slice) => {
     return { peerId, state, missing: [], ...(isCoded && { slice }) }
   })
 }
 
-/** Whether a node is in the list more than once. */
+/** Checks whether any node appears in the list more than once. */
 export function hasRepeatedNode(peerIds: readonly string[]): boolean {
   return new Set(peerIds).size < peerIds.length
 }
 
 /**
- * Releases the leaving holders if all others have everything. While a node has several slices, they stay: a former
- * holder that returns may then be the one that saves the extent.
+ * Releases the leaving holders once all regular holders have all of their data. They are kept as
+ * long as any node holds several slices, because a former holder that comes back may then be needed
+ * to save the extent.
  */
 function settled(holders: readonly Holder[]): readonly Holder[] {
   const regular = regularHolders(holders)
@@ -239,14 +305,17 @@ function settled(holders: readonly Holder[]): readonly Holder[] {
   return isSettled ? holders.filter(({ state }) => state !== 'leaving') : holders
 }
 
-/** The holders that stay, without the extra slices of spares. An erasure coded extent has one for each slice. */
+/**
+ * Returns the holders that are not leaving, excluding the extra slices on spares. An erasure-coded
+ * extent has one such holder per slice.
+ */
 export function regularHolders<T extends { state: string; isSpare?: boolean | undefined }>(
   holders: readonly T[],
 ): T[] {
   return holders.filter(({ state, isSpare }) => state !== 'leaving' && !isSpare)
 }
 
-/** The peer ids of the spares that hold extra slices, each once. */
+/** Returns the distinct peer ids of the spares that hold extra slices. */
 export function sparesAmong(holders: readonly Pick<Holder, 'peerId' | 'isSpare'>[]): string[] {
   return [...new Set(holders.flatMap(({ peerId, isSpare }) => (isSpare ? peerId : [])))]
 }
@@ -256,8 +325,9 @@ function hasEverything({ state, missing }: Holder): boolean {
 }
 
 /**
- * The holder that must confirm its whole copy again, because others are leaving and no confirmation is to come. It reads
- * all of that copy first: a damaged chunk that nobody has read yet could otherwise be lost.
+ * Returns the holder that must reconfirm its full copy, if other holders are leaving and no other
+ * confirmation is outstanding. That holder first reads its entire copy, because otherwise a chunk
+ * with undetected corruption could be lost when the others leave.
  */
 export function verifyingHolder(holders: readonly Holder[]): Holder | undefined {
   const staying = holders.filter(({ state }) => state !== 'leaving')
@@ -265,19 +335,19 @@ export function verifyingHolder(holders: readonly Holder[]): Holder | undefined 
   return isWhole && staying.length < holders.length ? staying[0] : undefined
 }
 
-/** Whether the cluster waits for this node to confirm the extent. */
+/** Checks whether the cluster is waiting for this node to confirm the extent. */
 export function mustConfirm(holders: readonly Holder[], peerId: string): boolean {
   const own = holderOn({ holders }, peerId)
   if (own === undefined) return false
   return (own.state !== 'leaving' && !hasEverything(own)) || own === verifyingHolder(holders)
 }
 
-/** The same holders, none of which leaves. */
+/** Returns the holders with every leaving holder reverted to confirmed. */
 export function recalled(holders: readonly Holder[]): readonly Holder[] {
   return holders.map((each) => (each.state === 'leaving' ? { ...each, state: 'confirmed' } : each))
 }
 
-/** The holders after one of them has confirmed the extent. */
+/** Returns the new list of holders after `peerId` has confirmed the extent. */
 export function afterConfirming(holders: readonly Holder[], peerId: string): readonly Holder[] {
   return settled(
     holders.map((each) =>
@@ -289,8 +359,9 @@ export function afterConfirming(holders: readonly Holder[], peerId: string): rea
 }
 
 /**
- * The holders after one of them has lost bytes. The last one that had them stays confirmed, unless it had a slice: a
- * slice can be calculated from the others.
+ * Returns the new list of holders after `peerId` has lost data, which makes it pending again. The
+ * last holder of a full copy stays confirmed. That exception doesn't apply to slices, because a
+ * slice can be reconstructed from the others.
  */
 function afterLosing(holders: readonly Holder[], peerId: string): readonly Holder[] {
   const isOwn = (each: Holder) => each.peerId === peerId && each.state === 'confirmed'
@@ -302,8 +373,10 @@ function afterLosing(holders: readonly Holder[], peerId: string): readonly Holde
 }
 
 /**
- * Like {@link afterLosing}, but also removes the node if it is a leaving holder. Otherwise its lost copy would count
- * until all new holders are confirmed. The node stays a holder if the extent can't be read from the others.
+ * Returns the new list of holders after `peerId` has lost data. In addition to what
+ * {@link afterLosing} does, it removes the node if it is a leaving holder, because its lost copy
+ * would otherwise count until all new holders are confirmed. The node remains a holder if the
+ * extent can't be read from the others.
  */
 export function afterLosingAll(
   { holders, coding }: Pick<ExtentRecord, 'holders' | 'coding'>,
@@ -315,10 +388,12 @@ export function afterLosingAll(
 }
 
 /**
- * Like `afterPlacing`, for an erasure coded extent.
+ * Returns the new list of holders after the slices of an erasure-coded extent have been reassigned.
+ * This is the counterpart of `afterPlacing`.
  *
- * @param peerIds one for each slice, in their order
- * @param extra the spares that also hold the first `needed` slices. Other spares are released at once
+ * @param peerIds one node per slice, in slice order
+ * @param extra the spares that also hold the first `needed` slices. Any other spares are released
+ *   immediately
  */
 export function afterPlacingSlices(
   holders: readonly Holder[],
@@ -346,8 +421,9 @@ export function afterPlacingSlices(
 }
 
 /**
- * The holders after whole copies were placed on other nodes. Those that stay keep their state, new ones are pending.
- * Former ones that have the bytes are released only by a confirmation: see {@link verifyingHolder}.
+ * Returns the new list of holders after an extent's full copies have been reassigned to `peerIds`.
+ * Remaining holders keep their state, and new ones are pending. Former holders that have the data
+ * are released only by a confirmation; see {@link verifyingHolder}.
  */
 export function afterPlacing(
   holders: readonly Holder[],
@@ -364,7 +440,10 @@ export function afterPlacing(
   return [...staying, ...leaving]
 }
 
-/** The number of references to the content: from entries, past versions, pins and segmented files. */
+/**
+ * Returns the total number of references to the content from entries, earlier versions, pins and
+ * segmented files.
+ */
 export function referencesOf({ policies }: Pick<ContentRecord, 'policies'>): number {
   return policies.reduce((sum, { references }) => sum + references, 0)
 }

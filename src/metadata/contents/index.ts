@@ -1,13 +1,14 @@
 /**
- * The ledger of contents: the replicated state's records about each content.
+ * The content ledger: the part of the replicated state that tracks each immutable file version and
+ * where it is stored.
  *
- * A content counts the entries that refer to it, for each policy. Its chunks belong to one extent, or to
- * segments that have an extent each. The record of an extent says which nodes must hold it.
- * The namespace changes the ledger through `refer` and `unrefer`; holders and
- * the leader change extents with the commands of this folder.
+ * A content record counts the entries that reference it, per policy. Its chunks belong either to a
+ * single extent or to segments that each have their own extent. An extent's record specifies which
+ * nodes must hold it. The namespace changes the ledger through `refer` and `unrefer`; holders and
+ * the leader change extents through the commands in this folder.
  *
- * A policy belongs to the entry that refers to a content. The ledger only counts the references for each
- * policy. Higher layers know what policies mean and apply the strictest one.
+ * A policy belongs to the entry that references the content, and the ledger only counts the
+ * references per policy. Higher layers interpret the policies and apply the strictest one.
  */
 export type {
   ColdFault,

@@ -1,27 +1,33 @@
 /** Limits for extents, and for the commands that change them. */
 
-/** A write begins another extent after this many bytes. */
+/** Maximum size of an extent, in bytes. A write starts a new extent when it reaches this size. */
 export const EXTENT_BYTES = 64 * 1024 * 1024
-/** The most small files in one extent. */
+/** Maximum number of small files in one extent. */
 export const EXTENT_CONTENTS_MAX = 1024
-/** A command that takes many steps ends early after it has changed this many extents. */
+/** Number of extent changes after which a multi-step command stops early. */
 export const COMMAND_EXTENTS_MAX = 4096
-/** The most segments of one file: more than the 10,000 parts of S3, and their list fits into one command. */
+/**
+ * Maximum number of segments in one file. It exceeds S3's limit of 10,000 parts, and the list still
+ * fits in one command.
+ */
 export const SEGMENTS_MAX = 11_000
-/** The segments in one record. It must fit into a row of a sealed state. */
+/** Number of segments per record. A record must fit in one row of a sealed state. */
 export const PAGE_SEGMENTS = 128
-/** Enough for any erasure code that is planned. */
+/** Maximum number of holders of an extent, which is enough for every planned erasure code. */
 export const HOLDERS_MAX = 32
-/** A holder that lacks more contents of an extent can't be confirmed. */
+/** Maximum number of an extent's files that a confirmed holder may be missing. */
 export const MISSING_MAX = 64
-/** The most extents that one node fills with small files at the same time, each with other holders or policies. */
+/**
+ * Maximum number of extents that one node fills with small files at the same time, each with
+ * different holders or policies.
+ */
 export const OPEN_EXTENTS_MAX = 8
-/** The most extents that one `confirm` or `place` changes. */
+/** Maximum number of extents that one `confirmExtents` or `placeExtents` command changes. */
 export const CHANGED_EXTENTS_MAX = 1024
-/** The most contents that one `claimContents` names. */
+/** Maximum number of files in one `claimContents` command. */
 export const CLAIMED_CONTENTS_MAX = 1024
 
-/** The most copies that a policy can ask for. */
+/** Maximum number of copies that a policy can request. */
 export const COPIES_MAX = 9
-/** The number of copies that a content has by default. */
+/** Default number of copies of a file. */
 export const DEFAULT_COPIES = 3

@@ -1,6 +1,6 @@
 /**
- * Lists the contents that are placed on a node, so that callers need no keys of the state. A holder reads all
- * of its placements once, and then follows the changes.
+ * Lists the content that is placed on a node, so that callers don't need to know the state's key
+ * layout. A holder reads all of its placements once, and then follows the changes.
  */
 
 import type { AbortOptions } from '../../base/index.js'
@@ -22,14 +22,14 @@ import type { ExtentNumber, FileId } from './types.js'
 export interface PlacedExtent {
   extent: ExtentNumber
   record: ExtentRecord
-  /** The node's own part of the record. */
+  /** The node's own entry in the record's list of holders. */
   own: Holder
 }
 
 /**
- * The extents placed on a node, in pages and in the order of their numbers.
+ * Yields the extents placed on a node, in pages and in ascending order.
  *
- * @param options.after only extents after this one, to continue an earlier listing
+ * @param options.after starts after this extent, to continue an earlier listing
  */
 export async function* extentsPlacedOn(
   view: View,
@@ -41,7 +41,7 @@ export async function* extentsPlacedOn(
   for await (const rows of view.range(range, abort)) {
     yield rows.flatMap(([key]) => {
       const extent = readU64(key, key.byteLength - 8)
-      // The placement may have ended since the page was read.
+      // The placement may have been removed since the page was read.
       const record = view.get(extentKey(extent))?.record(EXTENTS)
       const own = record && holderOn(record, peerId)
       return record === undefined || own === undefined ? [] : [{ extent, record, own }]
@@ -49,7 +49,7 @@ export async function* extentsPlacedOn(
   }
 }
 
-/** The extents that a node must still confirm, in pages. */
+/** Yields the extents that a node has yet to confirm, in pages. */
 export async function* unconfirmedExtents(
   view: View,
   peerId: string,
@@ -60,13 +60,16 @@ export async function* unconfirmedExtents(
   }
 }
 
-/** Extents whose numbers differ by less are read together, with those between them. */
+/**
+ * Extents whose numbers differ by less than this are read in a single range scan, along with the
+ * extents between them.
+ */
 const NEIGHBOURS = 32
 
 /**
- * The contents of extents, in pages.
+ * Yields the ids of the files and slices in the given extents, in pages.
  *
- * @param extents in ascending order
+ * @param extents must be in ascending order
  */
 export async function* contentsOfExtents(
   view: View,
@@ -89,30 +92,35 @@ export async function* contentsOfExtents(
   }
 }
 
-/** Collects the changes of one node's placements from the keys that commands write. */
+/** Tracks changes to one node's placements by inspecting the keys that commands write. */
 export class PlacementChanges {
   readonly #peerId: string
-  /** Extents whose contents must all be looked at again. */
+  /** Extents in which every file must be rechecked. */
   #extents = new Set<ExtentNumber>()
-  /** Contents to look at again, by the text of their ids. */
+  /** Individual files to recheck, keyed by the string form of their ids. */
   #contents = new Map<string, FileId>()
-  /** Extents that were taken and are being looked at. */
+  /** Extents that `take` has returned and that are still being processed. */
   #taken = new Set<ExtentNumber>()
 
   constructor(peerId: string) {
     this.#peerId = peerId
   }
 
-  /** The number of changed extents and contents. */
+  /** The number of changed extents and files that are waiting to be taken. */
   get size(): number {
     return this.#extents.size + this.#contents.size
   }
 
+  /** True if no changes are waiting to be taken. */
   get isEmpty(): boolean {
     return this.#extents.size === 0 && this.#contents.size === 0
   }
 
-  /** @param state the state after the commands that wrote these keys */
+  /**
+   * Records the placement changes that the written `keys` imply for this node.
+   *
+   * @param state the state after applying the commands that wrote these keys
+   */
   add(keys: readonly KeyText[], state: Getter): void {
     const changed = new Set<ExtentNumber>()
     const contents = new Map<ExtentNumber, Map<KeyText, FileId>>()
@@ -134,7 +142,8 @@ export class PlacementChanges {
     for (const extent of changed) {
       const record = state.get(extentKey(extent))?.record(EXTENTS)
       if (record === undefined) continue
-      // All contents of a new extent are known already. The keys of slices are written only when the slices are made.
+      // All files of a new extent are already known from the keys. Slice keys are written only when
+      // the slices are created.
       const known = [...(contents.get(extent)?.keys() ?? [])].filter(
         (key) => state.get(key) !== undefined,
       )
@@ -142,18 +151,20 @@ export class PlacementChanges {
     }
   }
 
+  /** Queues a file to be rechecked. */
   addContent(fileId: FileId): void {
     this.#contents.set(textOfKey(fileId), fileId)
   }
 
-  /** Forgets the change of a content, because the caller has handled it already. */
+  /** Discards the pending change for a file that the caller has already handled. */
   deleteContent(fileId: FileId): void {
     this.#contents.delete(textOfKey(fileId))
   }
 
   /**
-   * Takes the collected changes, the extents in ascending order. Later changes are collected separately. Call
-   * `end(true)` after handling them, or `end(false)` to get them again from the next `take`.
+   * Removes and returns the collected changes, with the extents in ascending order. Later changes
+   * are collected separately. Call `end(true)` after handling them, or `end(false)` to have the
+   * next `take` return them again.
    */
   take(): { extents: ExtentNumber[]; contents: FileId[]; end(isDone: boolean): void } {
     const [extents, contents] = [this.#extents, this.#contents]

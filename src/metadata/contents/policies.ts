@@ -1,6 +1,7 @@
 /**
- * Policies say how files are stored. `default`, `public`, `N-copies` and erasure codes like `4+2` always exist. The
- * cluster's state has records of all others, and of a changed `default` or `public`.
+ * Policies define how files are stored. `default`, `public`, `N-copies` and erasure codes such as
+ * `4+2` are built in. The cluster state has a record for every other policy, and for `default` or
+ * `public` if they have been modified.
  */
 
 import { type AbortOptions, DpsError } from '../../base/index.js'
@@ -12,10 +13,15 @@ import { INDEX } from './extents.js'
 import { ALL_POLICIES, policyKey, policyNameOf, policyUsesKey } from './keys.js'
 import { DEFAULT_COPIES } from './limits.js'
 
-/** The policy of slices. Paths can't have it, so slices are always private. */
+/**
+ * The reserved policy name for slices. It can't be assigned to a path, so slices are always
+ * private.
+ */
 export const SLICE_POLICY = 'slice'
 
-/** The policies of an extent. An index gets the whole copies that a small file would get. */
+/**
+ * Resolves the policy names of an extent. An index gets as many full copies as a small file would.
+ */
 function lookUpAll(names: readonly string[], policyOf: PolicyLookup): Policy[] {
   return names.map((name) => {
     if (!name.startsWith(INDEX)) return policyOf(name)
@@ -24,7 +30,7 @@ function lookUpAll(names: readonly string[], policyOf: PolicyLookup): Policy[] {
   })
 }
 
-/** Finds a policy by its name. An unknown one counts as `default`. */
+/** Looks up a policy by name. Unknown names resolve to `default`. */
 export type PolicyLookup = (name: string) => Policy
 
 const DEFAULT: Policy = { needed: 1, shards: DEFAULT_COPIES, announce: false }
@@ -35,7 +41,10 @@ export const CHANGEABLE: ReadonlyMap<string, Policy> = new Map([
   ['public', { ...DEFAULT, announce: true }],
 ])
 
-/** The policy that a name like `2-copies` or `4+2` describes. Such a policy can't be changed. */
+/**
+ * Returns the policy that a self-describing name such as `2-copies` or `4+2` stands for, or
+ * undefined for other names. These policies can't be changed.
+ */
 export function describedPolicy(name: string): Policy | undefined {
   const [, copies] = /^([1-9])-copies$/.exec(name) ?? []
   if (copies !== undefined) return { needed: 1, shards: Number(copies), announce: false }
@@ -43,35 +52,45 @@ export function describedPolicy(name: string): Policy | undefined {
   return code && { needed: code.data, shards: code.data + code.parity, announce: false }
 }
 
-/** The original `default` or `public`, or the policy that a name like `2-copies` or `4+2` describes. */
+/**
+ * Returns the unmodified `default` or `public` policy, or the policy that a name such as `2-copies`
+ * or `4+2` stands for. Returns undefined for other names.
+ */
 export function builtInPolicy(name: string): Policy | undefined {
   return CHANGEABLE.get(name) ?? describedPolicy(name)
 }
 
-/** The stored policy with this name, or else the built-in one. Undefined if there is neither. */
+/**
+ * Returns the stored policy with this name, falling back to the built-in one. Returns undefined if
+ * neither exists.
+ */
 export function policyNamed(state: Getter, name: string): Policy | undefined {
   return state.get(policyKey(name))?.record(POLICIES) ?? builtInPolicy(name)
 }
 
-/** Whether everybody may read the files with this policy. That can't change while a file or folder has it. */
+/**
+ * Checks whether anyone may read the files with this policy. This can't change while a file or
+ * folder uses the policy.
+ */
 export function isPublicPolicy(state: Getter, name: string): boolean {
   return (builtInPolicy(name) ?? policyNamed(state, name))?.announce === true
 }
 
-/** The NOT_FOUND error for a policy that doesn't exist. */
+/** Creates the NOT_FOUND error for a policy that doesn't exist. */
 export function unknownPolicy(name: string): DpsError {
   return new DpsError('NOT_FOUND', `there is no policy '${name}'`, {
     hint: 'list the policies with: dps-node policy ls',
   })
 }
 
+/** Returns a function that looks up policies in `state`. Unknown names resolve to `default`. */
 export function policiesOf(state: Getter): PolicyLookup {
   return (name) => policyNamed(state, name) ?? policyNamed(state, 'default')!
 }
 
 const BUILT_IN: PolicyLookup = (name) => builtInPolicy(name) ?? DEFAULT
 
-/** The policies that have a record, in the order of their names. */
+/** Returns the policies that have a stored record, sorted by name. */
 export async function storedPolicies(
   view: View,
   options: AbortOptions = {},
@@ -85,12 +104,15 @@ export async function storedPolicies(
   return found
 }
 
-/** The number of entries with this policy. 0 for a built-in one, which isn't counted. */
+/**
+ * Returns the number of entries that use this policy. Built-in policies aren't counted, so their
+ * result is 0.
+ */
 export function policyUses(state: Getter, name: string): number {
   return state.get(policyUsesKey(name))?.record(POLICY_USES) ?? 0
 }
 
-/** The number of nodes that may fail while a file with this policy stays readable. */
+/** Returns how many node failures a file with this policy can tolerate while staying readable. */
 export function failuresToleratedByPolicy({
   needed,
   shards,
@@ -98,7 +120,10 @@ export function failuresToleratedByPolicy({
   return shards - needed
 }
 
-/** The number of whole copies of an extent with these policies. Under an erasure code, small files have them at first. */
+/**
+ * Returns how many full copies an extent with these policies should have. This also applies to
+ * erasure-coded policies, because small files are initially stored as full copies.
+ */
 export function copiesWanted(names: readonly string[], policyOf: PolicyLookup = BUILT_IN): number {
   if (names.length === 0) return policyOf('default').shards
   const copies = lookUpAll(names, policyOf).map(({ needed, shards, minCopies = 0 }) => {
@@ -108,8 +133,9 @@ export function copiesWanted(names: readonly string[], policyOf: PolicyLookup = 
 }
 
 /**
- * The erasure code of an extent with these policies, or undefined for whole copies. The strictest policy applies: the
- * one that survives the most failures, and among equal ones whole copies.
+ * Returns the erasure code that an extent with these policies should use, or undefined for full
+ * copies. The strictest policy wins, meaning the one that tolerates the most failures. In a tie,
+ * full copies are preferred.
  */
 export function codeWanted(
   names: readonly string[],
@@ -123,8 +149,8 @@ export function codeWanted(
 }
 
 /**
- * Whether an extent may keep its erasure code: one of its policies asks for the code, and no other policy survives more
- * failures.
+ * Checks whether an extent may keep its current erasure code. It may if one of its policies
+ * specifies that code and no other policy tolerates more failures.
  */
 export function isCodeWanted(
   names: readonly string[],
@@ -141,7 +167,7 @@ export function isCodeWanted(
   )
 }
 
-/** Keeps the policies of a replica in memory. */
+/** An in-memory cache of a replica's policies. */
 export class PolicyTable {
   readonly #stored = new Map<string, Policy>()
 
@@ -152,13 +178,18 @@ export class PolicyTable {
     return this.#stored.get('default') ?? DEFAULT
   }
 
+  /** Loads all stored policies from the state. */
   async load(view: View, options: AbortOptions = {}): Promise<void> {
     for (const name of (await storedPolicies(view, options)).keys()) {
       this.update(policyKey(name), view)
     }
   }
 
-  /** @param key a key that a command has written */
+  /**
+   * Refreshes the cached policy that is stored under `key`. Keys of other records are ignored.
+   *
+   * @param key a key that a command has written
+   */
   update(key: KeyText, state: Getter): void {
     const name = policyNameOf(key)
     if (name === undefined) return

@@ -27,16 +27,24 @@ import { contentsOfExtents, extentsPlacedOn } from './placements.js'
 import { SLICE_POLICY } from './policies.js'
 import type { ExtentNumber, FileId } from './types.js'
 
+/** Returns a file's content record, or undefined if the cluster doesn't have the file. */
 export function contentOf(state: Getter, fileId: FileId): ContentRecord | undefined {
   return state.get(contentKey(fileId))?.record(CONTENTS)
 }
 
-/** The name of the vault that has the only copy of a content. Undefined unless the content is cold. */
+/**
+ * Returns the name of the vault that holds the only copy of a file, or undefined if the file is not
+ * cold.
+ */
 export function coldVaultOf(state: Getter, fileId: FileId): string | undefined {
   return contentOf(state, fileId)?.vault
 }
 
-/** All contents, in pages and in byte order. @param options.after continues an earlier listing */
+/**
+ * Yields all content records in pages, sorted by file id.
+ *
+ * @param options.after starts after this file id, to continue an earlier listing
+ */
 export async function* allContents(
   view: View,
   { after, ...options }: AbortOptions & { after?: FileId | undefined } = {},
@@ -51,34 +59,50 @@ export async function* allContents(
   }
 }
 
+/** Returns an extent's record, or undefined if the extent doesn't exist. */
 export function extentOf(state: Getter, extent: ExtentNumber): ExtentRecord | undefined {
   return state.get(extentKey(extent))?.record(EXTENTS)
 }
 
-/** The extent that has the content. Undefined for a segmented file, and for a content that the cluster doesn't have. */
+/**
+ * Returns the extent that contains a file. Returns undefined if the file is segmented, cold or
+ * unknown to the cluster.
+ */
 export function extentWith(state: Getter, fileId: FileId): ExtentRecord | undefined {
   const { extent } = contentOf(state, fileId) ?? {}
   return extent === undefined ? undefined : extentOf(state, extent)
 }
 
-/** The index of a segmented file, then its other segments. Undefined for any other content. */
+/**
+ * Returns the segments of a file, starting with its index, or undefined if the file is not
+ * segmented.
+ */
 export function segmentsOf(state: Getter, fileId: FileId): readonly Segment[] | undefined {
   if (contentOf(state, fileId)?.extent !== undefined) return undefined
   return joinedPages((page) => state.get(segmentsKey(fileId, page))?.record(SEGMENTS))
 }
 
-/** The first of {@link storedAs}: the content that has the root. Reads at most two records. */
+/**
+ * Returns the first item of {@link storedAs}, which contains the file's root manifest. Reads at
+ * most two records.
+ */
 export function firstStoredAs(state: Getter, fileId: FileId): FileId {
   if (contentOf(state, fileId)?.extent !== undefined) return fileId
   return state.get(segmentsKey(fileId, 0))?.record(SEGMENTS)[0]?.fileId ?? fileId
 }
 
-/** The contents that have the blocks of this one: the segments of a segmented file, and otherwise the content itself. */
+/**
+ * Returns the ids under which a file's blocks are stored: its segments if it is segmented, and
+ * otherwise its own id.
+ */
 export function storedAs(state: Getter, fileId: FileId): FileId[] {
   return segmentsOf(state, fileId)?.map((segment) => segment.fileId) ?? [fileId]
 }
 
-/** Those of {@link storedAs} that are cold: the content itself, or some of its segments. */
+/**
+ * Returns the cold parts of a file, which are either the file itself or some of its segments. See
+ * {@link storedAs}.
+ */
 export function coldParts(
   state: Getter,
   fileId: FileId,
@@ -89,7 +113,9 @@ export function coldParts(
   })
 }
 
-/** The size of those of {@link storedAs} that are not cold. */
+/**
+ * Returns the total size, in bytes, of the parts of a file that are not cold. See {@link storedAs}.
+ */
 export function localBytesOf(state: Getter, fileId: FileId): number {
   return storedAs(state, fileId).reduce((sum, stored) => {
     const content = contentOf(state, stored)
@@ -97,7 +123,7 @@ export function localBytesOf(state: Getter, fileId: FileId): number {
   }, 0)
 }
 
-/** All files that are stored as segments, each with the result of {@link segmentsOf}. */
+/** Yields every segmented file, together with the result of {@link segmentsOf}. */
 export async function* segmentedFiles(
   view: View,
   options: AbortOptions = {},
@@ -112,7 +138,10 @@ export async function* segmentedFiles(
   }
 }
 
-/** The next of those {@link segmentedFiles} that need only a part of some segment, or may be public. In byte order. */
+/**
+ * Returns the next batch of {@link segmentedFiles} that use only part of some segment or may be
+ * public, sorted by file id.
+ */
 export async function untidyFiles(
   view: View,
   { after, limit, ...options }: AbortOptions & { after?: FileId | undefined; limit: number },
@@ -125,7 +154,10 @@ export async function untidyFiles(
   return fileIds
 }
 
-/** The peer ids of the chosen holders of all extents with blocks of the content, each once. */
+/**
+ * Returns the distinct peer ids of the holders that match `isChosen`, across all extents that
+ * contain blocks of the file.
+ */
 function holdersWhere(
   state: Getter,
   fileId: FileId,
@@ -137,22 +169,25 @@ function holdersWhere(
   return [...new Set(found.map(({ peerId }) => peerId))]
 }
 
-/** Peer ids of the nodes that have bytes of this content, beginning with those that have its manifests. */
+/**
+ * Returns the peer ids of the nodes that have data of this file, starting with those that have its
+ * manifests.
+ */
 export function holdersOf(state: Getter, fileId: FileId): string[] {
   return holdersWhere(state, fileId, hasBytes)
 }
 
-/** Returns the peer ids of the nodes that don't have their part of the content yet. */
+/** Returns the peer ids of the holders that don't have their part of the file yet. */
 export function pendingHoldersOf(state: Getter, fileId: FileId): string[] {
   return holdersWhere(state, fileId, (holder, stored) => !hasBytes(holder, stored))
 }
 
 /**
- * Returns the number of nodes that must fail before the content can't be read. For whole copies this is their
- * number, and for erasure coded extents the number of spare slices plus 1. It is 0 for a cold content. Cold segments
- * don't count, because they depend on no node.
+ * Returns how many nodes must fail to make a file unreadable. For full copies this is the number of
+ * copies, and for erasure-coded extents it is the number of redundant slices plus 1. The result is
+ * 0 for a cold file. Cold segments are ignored, because they don't depend on any node.
  *
- * @param counts whether the bytes on a node count, for example because it is online
+ * @param counts decides whether a node's data is counted, for example only if the node is online
  */
 export function copiesCount(
   state: Getter,
@@ -167,18 +202,21 @@ export function copiesCount(
   }, Number.POSITIVE_INFINITY)
 }
 
-/** Whether the node has bytes of a content that can't be read without it. False for a slice, which can be calculated. */
+/**
+ * Checks whether a file would be unreadable without this node's data. Returns false for a slice,
+ * because slices can be reconstructed.
+ */
 export function isLastHolder(state: Getter, peerId: string, fileId: FileId): boolean {
   if (isSlice(state, fileId) || !holdersOf(state, fileId).includes(peerId)) return false
   return copiesCount(state, fileId, (other) => other !== peerId) === 0
 }
 
-/** Whether this content is a slice of an erasure coded extent. */
+/** Checks whether `fileId` identifies a slice of an erasure-coded extent. */
 export function isSlice(state: Getter, fileId: FileId): boolean {
   return contentOf(state, fileId)?.policies[0]?.policy === SLICE_POLICY
 }
 
-/** Returns the peer ids of the nodes that have all of a slice. */
+/** Returns the peer ids of the nodes that have a complete copy of a slice. */
 export function sliceSourcesOf(state: Getter, fileId: FileId): string[] {
   const record = extentWith(state, fileId)
   const number = record && sliceNumber(record, fileId)
@@ -186,9 +224,10 @@ export function sliceSourcesOf(state: Getter, fileId: FileId): string[] {
 }
 
 /**
- * The extents of which at least one file can't be read, in ascending order. Without `options.index`, it reads all extents.
+ * Returns the extents that contain at least one unreadable file, in ascending order. Without
+ * `options.index`, this scans all extents.
  *
- * @param counts whether the bytes on a node count, for example because it is online
+ * @param counts decides whether a node's data is counted, for example only if the node is online
  */
 export function unreadableExtents(
   view: View,
@@ -213,10 +252,11 @@ export function unreadableExtents(
 }
 
 /**
- * The extents that tolerate no failure, and wait for a pending holder. Until that has fetched them, nobody knows whether the
- * last copy is intact. Otherwise like {@link unreadableExtents}.
+ * Returns the extents that have no redundancy and are waiting for a pending holder. Until that
+ * holder has fetched them, it is unknown whether the last copy is intact. The order and the other
+ * parameters are the same as for {@link unreadableExtents}.
  *
- * @param except leaves out the extents of this holder
+ * @param except a holder whose extents are omitted
  */
 export function extentsAwaitingCopy(
   view: View,
@@ -245,7 +285,11 @@ interface ExtentSearchOptions extends AbortOptions {
   index?: Pick<ExtentIndex, 'groups' | 'extentsIn'> | undefined
 }
 
-/** @param chooses with an index, only the records of the chosen groups are read */
+/**
+ * Returns the extents whose records match a filter, in ascending order.
+ *
+ * @param chooses the filters. With an index, only the records in matching groups are read
+ */
 async function findExtents(
   view: View,
   chooses: { group(group: ExtentGroup): boolean; record(record: ExtentRecord): boolean },
@@ -274,7 +318,10 @@ async function findExtents(
   return found
 }
 
-/** Whether the node must have all blocks of this content. Never true for a segmented or erasure coded file. */
+/**
+ * Checks whether the node is required to store all blocks of this file. Always false for a
+ * segmented or erasure-coded file.
+ */
 export function isPlacedOn(state: Getter, peerId: string, fileId: FileId): boolean {
   const record = extentWith(state, fileId)
   if (record === undefined) return false
@@ -283,8 +330,9 @@ export function isPlacedOn(state: Getter, peerId: string, fileId: FileId): boole
 }
 
 /**
- * The contents in the extents placed on a node, in pages. Not all
- * contents of an erasure coded extent are placed on the node: see {@link isPlacedOn}.
+ * Yields the ids of the files and slices in the extents placed on a node, in pages. For an
+ * erasure-coded extent, this includes items that are not themselves placed on the node; see
+ * {@link isPlacedOn}.
  */
 export async function* contentsPlacedOn(
   view: View,

@@ -1,8 +1,10 @@
 /**
- * An index of the contents that are cold, or wait to become cold. So the writer of a vault reads only those that are due.
+ * The tier index, which lists content that is cold or waiting to move to cold storage. It lets a
+ * vault's writer read only the records that are due.
  *
- * The key of a row has a group, `usedAtMs`, and the file id. The contents of a group have the same policies, the same
- * vault, and all or none of them a fault. So one of them tells the cold rule of all, also after a policy has changed.
+ * A row's key consists of a group, `usedAtMs` and the file id. All records in a group have the same
+ * policies and the same vault, and either all or none of them have a fault. Any one record
+ * therefore determines the cold rule for the whole group, even after a policy has changed.
  */
 import type { AbortOptions } from '../../base/index.js'
 import { CID_BYTES, sha256 } from '../../content/index.js'
@@ -22,9 +24,12 @@ import type { FileId } from './types.js'
 const GROUP_BYTES = 12
 
 export interface TierGroup {
-  /** The record of one of its contents. */
+  /** A representative content record from the group. */
   sample: ContentRecord
-  /** Its contents in the order of `usedAtMs`, which counts as 0 for cold ones. `untilMs` is exclusive. */
+  /**
+   * Yields the group's records in order of `usedAtMs`, which is treated as 0 for cold content.
+   * `untilMs` is exclusive.
+   */
   contents(range?: {
     fromMs?: number
     untilMs?: number
@@ -32,7 +37,9 @@ export interface TierGroup {
   }): AsyncGenerator<{ fileId: FileId; content: ContentRecord }>
 }
 
-/** Undefined for a content that has no row. */
+/**
+ * Returns a content record's key in the tier index, or undefined if it doesn't belong in the index.
+ */
 export function tierKey(fileId: FileId, content: ContentRecord | undefined): KeyText | undefined {
   if (content?.vault === undefined && content?.usedAtMs === undefined) return undefined
   const { vault = '', fault, policies, usedAtMs = 0 } = content
@@ -41,7 +48,7 @@ export function tierKey(fileId: FileId, content: ContentRecord | undefined): Key
   return keyOf(PREFIX.tiers, group, usedAtMs, fileId)
 }
 
-/** Reads one row for each group. */
+/** Yields the groups of the tier index, reading only one row per group. */
 export async function* tierGroups(view: View, options: AbortOptions): AsyncGenerator<TierGroup> {
   async function* read(range: { gte: Uint8Array; lt: Uint8Array; limit?: number }) {
     for await (const rows of view.range(range, options)) {
@@ -59,7 +66,7 @@ export async function* tierGroups(view: View, options: AbortOptions): AsyncGener
     for await (const { key, group, fileId, content: sample } of read(rest)) {
       const own = rangeOf(PREFIX.tiers, group)
       const at = (ms: number) => bytesOfKey(keyOf(PREFIX.tiers, group, Math.max(0, Math.ceil(ms))))
-      // A content may change between the reads of its row and of its record.
+      // A record may change between reading its index row and reading the record itself.
       const belongs = (id: FileId, content: ContentRecord | undefined): content is ContentRecord =>
         tierKey(id, content)?.startsWith(keyOf(PREFIX.tiers, group)) === true
       if (!belongs(fileId, sample)) {
@@ -79,7 +86,7 @@ export async function* tierGroups(view: View, options: AbortOptions): AsyncGener
   }
 }
 
-/** The cold contents that their vaults have lost, or may have. */
+/** Yields the ids of the cold files that their vaults have lost or may have lost. */
 export async function* faultyColdContents(
   view: View,
   options: AbortOptions,
@@ -89,9 +96,10 @@ export async function* faultyColdContents(
 }
 
 /**
- * Whether the chosen cold contents are together larger than this. It reads no more records than it takes to tell.
+ * Checks whether the total size of the selected cold content exceeds `bytesMax`. Stops reading as
+ * soon as the limit is exceeded.
  *
- * @param isChosen gets one content of each group
+ * @param isChosen selects groups, and is called with one record from each
  */
 export async function coldBytesExceed(
   view: View,

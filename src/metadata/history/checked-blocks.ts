@@ -1,15 +1,26 @@
-/** Chooses the blocks for a check of the history, so that the daily one doesn't grow with the chain. */
+/**
+ * Selects which blocks a history check verifies, so that the cost of the daily check doesn't grow
+ * with the chain.
+ */
 
-/** More than two days have with one seal an hour. */
+/**
+ * Number of most recent blocks that every check verifies. At one seal per hour, this covers more
+ * than two days.
+ */
 const LATEST_BLOCKS = 64
 const PART_BLOCKS = 256
 
 /**
+ * Selects the blocks to verify: the most recent blocks, the blocks with retained states, and a
+ * rotating window of older blocks.
+ *
  * @param last the height of the last block
- * @param kept the blocks whose states are kept
- * @param from the height at which the part of the older blocks begins. Undefined: all blocks
- * @param days how many days this check stands for. The part is that much larger, or the chain would outrun the checks
- * @returns the heights, ascending, and the `from` for the next check. After the last block it is 1 again
+ * @param kept the blocks whose states are retained
+ * @param from the height at which the window starts, or undefined to select all blocks
+ * @param days the number of days that this check covers. The window grows in proportion, or else
+ *   the chain would outgrow the checks
+ * @returns the heights in ascending order, and the `from` for the next check, which wraps around to
+ *   1 at the end of the chain
  */
 export function blocksToCheck(
   last: number,
@@ -22,7 +33,7 @@ export function blocksToCheck(
     return { heights: run(1, last), next: 1 }
   const part = days * PART_BLOCKS
   const heights = new Set([
-    // The parts overlap, so that each link is checked.
+    // Consecutive windows overlap by one block, so that every link is verified.
     ...run(from, part + 1),
     ...run(last - LATEST_BLOCKS + 1, LATEST_BLOCKS),
     ...kept.map(({ height }) => height),

@@ -1,4 +1,7 @@
-/** Finds the files of a sealed state that are below some chosen folders, and the versions that buckets there keep. */
+/**
+ * Finds the files of a sealed state that are below a set of selected folders, and the earlier
+ * versions that versioned buckets in those folders retain.
+ */
 
 import { type AbortOptions, toDpsError, type VaultScope, yieldEvery } from '../../base/index.js'
 import { diffTrees, type PageSource, rowsOf, TreeCursor } from '../../chain/index.js'
@@ -33,22 +36,26 @@ import type { SealedVersion } from '../replica/index.js'
 import { PastView } from './past-view.js'
 
 export interface CoveredFile extends SizedContent {
-  /** Its name in its folder, or its key in its bucket. */
+  /** The file's name in its folder, or its key in its bucket. */
   name: string
   path(): string
 }
 
 type Buckets = ReadonlyMap<DirectoryId, Versioning>
 
-/** Comparing this many rows takes about two milliseconds. */
+/**
+ * Number of rows to process before yielding to the event loop. Comparing this many takes about two
+ * milliseconds.
+ */
 const TURN_ROWS = 128
 
 /**
- * The files of a sealed state below the chosen paths, without those in excluded folders. An exclusion applies to the
- * folder that has its path in this state. The constructor and the methods throw DATA_LOSS if a page is missing or damaged.
+ * The files of a sealed state that are below the selected paths and not in an excluded folder. An
+ * exclusion applies to whichever folder has that path in this state. The constructor and the
+ * methods throw DATA_LOSS if a page is missing or corrupt.
  */
 export class CoveredFiles {
-  /** The chosen paths that are no folders in this state. */
+  /** The selected paths that are not folders in this state. */
   readonly missingPaths: string[] = []
   readonly #pages: PageSource
   readonly #version: SealedVersion
@@ -81,19 +88,22 @@ export class CoveredFiles {
   }
 
   /**
-   * Yields at least the files that `base` doesn't cover, some of them twice. The time depends on their number. Without
-   * `base` it yields all, in the order in which a restore needs them.
+   * Yields the files that this state covers and `base` doesn't. The output may include duplicates
+   * and additional files, and the running time depends on its size. Without `base`, it yields all
+   * covered files in the order in which a restore needs them.
    *
-   * @param base its pages must be in the same source
+   * @param base must have its pages in the same page source
    */
   async *since(base: CoveredFiles | undefined, options: AbortOptions): AsyncGenerator<CoveredFile> {
     for (const top of this.#tops)
       if (base === undefined || !base.#covers(top)) yield* this.#below(top, options)
-    // The entry of such a folder need not have changed: the exclusion was removed, or a parent was renamed.
+    // A previously excluded folder can become covered without any change to its entry, if the
+    // exclusion was removed or a parent was renamed.
     for (const id of base === undefined ? [] : base.#excluded)
       if (this.#covers(id)) yield* this.#below(id, options)
     const buckets = this.#versionedBuckets()
-    // Rows that have not changed count too if their bucket has left the trash, or has begun to keep versions.
+    // Unchanged rows also count if their bucket was restored from the trash or has had versioning
+    // enabled.
     const unread = [...buckets].filter(([id, now]) => base === undefined || base.#omits(id, now))
     if (unread.length > 0) yield* this.#versionsIn(new Map(unread), options)
     if (base === undefined) return
@@ -113,11 +123,13 @@ export class CoveredFiles {
       if (directoryId !== last.directoryId) {
         last = { directoryId, isInBoth: this.#covers(directoryId) && base.#covers(directoryId) }
       }
-      // A folder that is newly covered is read as a whole, because it may have been moved here with unchanged rows.
+      // A newly covered folder is read in full instead, because it may have been moved here without
+      // its rows changing.
       if (!last.isInBoth) continue
       const entry = ENTRIES.decode(after)
       const former = before && ENTRIES.decode(before)
-      // Only its attributes have changed. But after a purge, the same bytes may be new to a vault.
+      // Skip a file if only its attributes changed. After a purge, however, the same data may be
+      // new to a vault.
       if (
         entry.kind === 'file' &&
         former?.kind === 'file' &&
@@ -131,7 +143,7 @@ export class CoveredFiles {
     }
   }
 
-  /** Whether a content was destroyed on purpose after this state was sealed, and not put again. */
+  /** Checks whether a file was purged after this state was sealed and has not been stored again. */
   isPurgedSince(now: Getter, fileId: FileId): boolean {
     const purge = purgeOf(now, fileId)
     if (purge === undefined || purge.isPart || contentOf(now, fileId) !== undefined) return false
@@ -167,7 +179,10 @@ export class CoveredFiles {
     return buckets
   }
 
-  /** Whether this state may have past versions of a bucket that it doesn't cover, but `later` keeps. They even outlast their bucket. */
+  /**
+   * Checks whether this state may contain earlier versions in a bucket that it doesn't cover but
+   * that `later` retains. Such versions can even outlive their bucket.
+   */
   #omits(bucket: DirectoryId, later: Versioning): boolean {
     return !this.#covers(bucket) || versioningOf(this.#view, bucket)?.join() !== later.join()
   }

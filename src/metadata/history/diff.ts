@@ -1,4 +1,4 @@
-/** Compares two sealed states, and returns the differences as changes of paths. */
+/** Compares two sealed states and reports the differences as changes to paths. */
 import { diffTrees, type PageSource, type RowDifference } from '../../chain/index.js'
 import { isSameFile } from '../contents/index.js'
 import { type Change, PREFIX, textOfKey } from '../machine/index.js'
@@ -21,11 +21,13 @@ import type { SealedVersion } from '../replica/index.js'
 import { PastView } from './past-view.js'
 
 /**
- * A moved or removed folder is one change, without its contents. A file that has moved and got another content is
- * reported as moved, and then as changed. Yields undefined after rows without a change, so that the caller can let other
- * work run.
+ * Yields the changes between two sealed states. A moved or removed folder is reported as a single
+ * change, without its contents. A file that was both moved and modified is reported as moved and
+ * then as changed. The generator also yields undefined as it processes rows, so that the caller can
+ * let other work run.
  *
- * @param scope nothing exists outside of it. So a folder that has moved in is added, without its contents
+ * @param scope paths outside of the scope are treated as nonexistent, so a folder that was moved
+ *   into it is reported as added, without its contents
  */
 export function* diffStates(
   pages: PageSource,
@@ -38,7 +40,7 @@ export function* diffStates(
   const rows = function* () {
     for (const row of diffTrees(pages, before.root, after.root)) yield entryRowOf(row, old, now)
   }
-  /** The entries that have got another position, by id. */
+  /** Ids of the entries that have appeared in a new location. */
   const arrived = new Set<NamespaceId>()
   for (const row of rows()) {
     if (row?.after && row.after.id !== row.before?.id && mayHaveMoved(row.after.entry))
@@ -56,7 +58,7 @@ export function* diffStates(
   }
 }
 
-/** An entry with its path in one of the two states. */
+/** An entry together with its path in one of the two states. */
 interface Placed {
   id: NamespaceId
   entry: NamespaceEntry
@@ -66,7 +68,7 @@ interface Placed {
 interface EntryRow {
   before: Placed | undefined
   after: Placed | undefined
-  /** False if the folder doesn't exist in the later state. */
+  /** False if the parent folder doesn't exist in the later state. */
   hasFolder: boolean
 }
 
@@ -83,7 +85,8 @@ function entryRowOf(
     const entry = ENTRIES.decode(bytes)
     return folders.shows(path, entry) ? { id: idOf(entry), entry, path } : undefined
   }
-  // The rows of a folder that has moved in would tell what has changed in it before.
+  // Hide the rows of a folder that was moved into the scope, because they would reveal changes made
+  // while it was outside.
   const after = now.isBelowHidden(folder, old) ? undefined : placed(row.after, now)
   return { before: placed(row.before, old), after, hasFolder: now.has(folder) }
 }
@@ -92,14 +95,18 @@ function mayHaveMoved(entry: NamespaceEntry): boolean {
   return entry.kind === 'directory' || entry.hasMoved === true
 }
 
-/** @param left the former places of the entries that have moved */
+/**
+ * Converts one differing row into the changes to report.
+ *
+ * @param left the previous locations of the entries that have moved
+ */
 function changesOf(
   { before, after, hasFolder }: EntryRow,
   left: ReadonlyMap<NamespaceId, Placed>,
 ): Change[] {
   const replaced = before && !left.has(before.id) ? before : undefined
   if (after === undefined) {
-    // Entries of a removed folder are not reported.
+    // The entries inside a removed folder are not reported.
     if (replaced === undefined || !hasFolder) return []
     return [{ kind: 'removed', path: replaced.path, version: versionOf(replaced.entry) }]
   }
@@ -112,12 +119,14 @@ function changesOf(
   return isChanged ? [moved, { kind: 'changed', ...change }] : [moved]
 }
 
-/** The version of a folder is in another record. */
+/** Returns an entry's version, or 0 for a folder, whose version is stored in a separate record. */
 function versionOf(entry: NamespaceEntry): number {
   return entry.kind === 'directory' ? 0 : entry.version
 }
 
-/** Remembers the paths of folders, because many changes are in the same one. */
+/**
+ * Resolves and caches the folder paths of one state, because many changes share the same folder.
+ */
 class Folders {
   readonly #state: PastView
   readonly #scope: Scope | undefined
@@ -132,13 +141,16 @@ class Folders {
     return isShown(this.#scope, { path, kind })
   }
 
-  /** Whether the folder exists in this state, and the caller may know of it. */
+  /** Checks whether the folder exists in this state and is visible to the caller. */
   has(directoryId: DirectoryId): boolean {
     const path = this.pathOf(directoryId)
     return path !== undefined && leadsToScope(this.#scope, path)
   }
 
-  /** Whether the folder, or one above it, was outside of the scope in an earlier state. */
+  /**
+   * Checks whether the folder or one of its ancestors was outside of the scope in the earlier
+   * state.
+   */
   isBelowHidden(directoryId: DirectoryId, earlier: Folders): boolean {
     if (this.#scope === undefined || !this.has(directoryId)) return false
     for (let at = directoryId; at !== ROOT_DIRECTORY; ) {
@@ -148,7 +160,10 @@ class Folders {
     return false
   }
 
-  /** Undefined if the folder doesn't exist in this state. */
+  /**
+   * Returns the path of a folder, or of the entry `name` in it. Returns undefined if the folder
+   * doesn't exist in this state.
+   */
   pathOf(directoryId: DirectoryId, name?: string): string | undefined {
     if (!this.#paths.has(directoryId)) {
       this.#paths.set(directoryId, pathAt(this.#state, { directoryId, names: [] }))

@@ -1,4 +1,4 @@
-/** Writes the blocks and the stored states as text. */
+/** Exports the history blocks and the stored states as text. */
 
 import { type AbortOptions, DpsError, yieldEvery } from '../../base/index.js'
 import {
@@ -22,20 +22,31 @@ import type { PageStore } from '../replica/index.js'
 import { blockAt, lastHeight } from '../seals/index.js'
 
 interface ExportOptions extends AbortOptions {
-  /** Encrypts pages. Blocks stay readable: they contain no names. */
+  /**
+   * The key used to encrypt pages. Blocks are left unencrypted, because they contain no file names.
+   */
   key?: HistoryKey | undefined
 }
 
-/** A history outside of its cluster: in an exported file, or in a vault. */
+/** A history stored outside of its cluster, in an export file or a vault. */
 export type SavedHistory = Pick<ExportedHistory, 'notes' | 'states' | 'pages'> &
   Partial<Pick<ExportedHistory, 'keyId' | 'unknownKey'>>
 
-/** Reading this many pages takes about two milliseconds. */
+/**
+ * Number of pages to read before yielding to the event loop. Reading this many takes about two
+ * milliseconds.
+ */
 const TURN_PAGES = 32
-/** The same for rows. */
+/**
+ * Number of rows to read before yielding to the event loop, which also takes about two
+ * milliseconds.
+ */
 const TURN_ROWS = 1000
 
-/** @returns lines with their newlines */
+/**
+ * Yields the lines of a history export in batches: the header, all blocks, all stored pages and an
+ * end marker. Each line includes its trailing newline.
+ */
 export async function* exportLines(
   view: Getter,
   store: PageStore,
@@ -56,7 +67,7 @@ export async function* exportLines(
     signal?.throwIfAborted()
     const lines = names.slice(at, at + TURN_PAGES).flatMap((name) => {
       const page = store.get(name)
-      // A missing page was deleted meanwhile, together with the last block that needed it.
+      // A missing page was deleted during the export, along with the last state that needed it.
       return page === undefined
         ? []
         : [formatExportItem(key ? { page: key.encrypt(page), key: key.id } : { page })]
@@ -67,7 +78,7 @@ export async function* exportLines(
   yield [formatExportItem({ end: { blocks, pages } })]
 }
 
-/** The file ids of all files in a sealed state. Some may be repeated. */
+/** Yields the ids of all files in a sealed state. An id may appear more than once. */
 export async function* fileIdsOf(
   pages: PageSource,
   root: PageName,
@@ -82,7 +93,11 @@ export async function* fileIdsOf(
   }
 }
 
-/** @throws DATA_LOSS if a block or a state in the file is damaged */
+/**
+ * Verifies all blocks and states of a saved history.
+ *
+ * @throws DATA_LOSS if a block or a state is corrupt
+ */
 export async function checkExported(
   exported: SavedHistory,
   { signal }: AbortOptions = {},
@@ -99,9 +114,9 @@ export async function checkExported(
 }
 
 /**
- * The last block whose state is in the file.
+ * Returns the most recent block whose state is included in the saved history.
  *
- * @throws FAILED_PRECONDITION if there is none
+ * @throws FAILED_PRECONDITION if there is no such block
  */
 export function lastSealed(exported: SavedHistory): Block {
   const height = [...exported.states].at(-1)

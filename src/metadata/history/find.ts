@@ -1,4 +1,4 @@
-/** Finds the sealed states in which a content existed. */
+/** Searches the sealed states for a file or a path. */
 import { diffTrees, type PageSource, rowsOf, TreeCursor } from '../../chain/index.js'
 import { type Getter, type KeyText, PREFIX, rangeOf, textOfKey } from '../machine/index.js'
 import {
@@ -22,7 +22,7 @@ export interface KeptState {
   readonly version: SealedVersion
 }
 
-/** A content that a path had in several consecutive states. */
+/** A file version that existed at one path throughout a run of consecutive states. */
 export interface FoundContent {
   path: string
   fileId: Uint8Array
@@ -30,7 +30,7 @@ export interface FoundContent {
   last: KeptState
 }
 
-/** Joins equal findings of consecutive states. */
+/** Collects search results, and merges identical results from consecutive states. */
 class Findings {
   readonly found: FoundContent[] = []
   readonly #latest = new Map<string, FoundContent>()
@@ -53,11 +53,12 @@ class Findings {
 }
 
 /**
- * Finds all paths of some files. Reads the first state completely, and of the others only what differs. Yields after
- * each row, so that the caller can let other work run.
+ * Finds every path at which the matching files existed. Reads the first state in full, and only the
+ * differences for the later ones. Yields after each row, so that the caller can let other work run.
  *
- * @param states the oldest first
- * @param alsoAt in states without such a file, the one at this path counts
+ * @param states ordered oldest first
+ * @param alsoAt a fallback: in states without a matching file, the file at this path is reported
+ *   instead
  */
 export function* findFiles(
   pages: PageSource,
@@ -91,7 +92,7 @@ export function* findFiles(
     const view = new PastView(pages, state.version)
     const contents: { path: string; fileId: Uint8Array }[] = []
     for (const { place, fileId } of places.values()) {
-      // Undefined in a removed folder.
+      // The path is undefined if the file is inside a removed folder.
       const path = pathAt(view, place)
       if (path !== undefined) contents.push({ path, fileId })
       yield
@@ -105,8 +106,8 @@ export function* findFiles(
 }
 
 /**
- * Finds all contents of a path, and those that its file had under other paths. The parameters and the result are those of
- * {@link findFiles}.
+ * Finds every file version that existed at a path, as well as the versions that its current file
+ * had under other paths. The other parameters and the result are the same as for {@link findFiles}.
  *
  * @param now the current state
  */
@@ -120,7 +121,8 @@ export function* findPath(
   if (current?.kind === 'file' && current.hasMoved) {
     return yield* findFiles(pages, states, ({ id }) => id === current.id, { path, place })
   }
-  // A file that has never moved is still in its first folder, whatever path that had.
+  // A file that has never moved is still in its original folder, even if that folder's path has
+  // changed.
   const position = current?.kind === 'file' ? spotAt(namespaceTree(now), place) : undefined
   const inFolder = position && { directoryId: position.directoryId, names: [position.name] }
   const findings = new Findings()

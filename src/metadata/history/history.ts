@@ -1,4 +1,26 @@
-/** The history of the metadata, as the API calls it: lists, makes and checks blocks. */
+/**
+ * The metadata history as the API uses it: lists, compares, searches, verifies, exports and
+ * restores sealed states, creates new blocks, and manages retention and purges.
+ *
+ * The history has two parts. The signed blocks are in the replicated state, so every member has all
+ * of them. The pages of the sealed states are in each member's own page store, and are kept only
+ * while the retention rule requires it. A block can therefore exist without its state. Callers get
+ * NOT_FOUND if the cluster no longer keeps the state, and UNAVAILABLE if this node has yet to
+ * receive it.
+ *
+ * Queries read the local replica and accept stale results, so that the history can be inspected and
+ * exported without a quorum. Changes go through the metadata client as ordinary commands. A restore
+ * seals the current state first, so that the restore itself can be reverted. A purge seals
+ * afterwards, so that the chain records it.
+ *
+ * An operation that reads pages keeps the store open (`openStates`) until it finishes, which
+ * prevents those pages from being deleted underneath it. The exception is `stateAt`, whose view
+ * outlives the call and may fail once its state is released.
+ *
+ * Pages are read synchronously, so the searches, comparisons and checks are generators that this
+ * file runs in slices of about two milliseconds. This keeps the event loop responsive on large
+ * namespaces.
+ */
 
 import {
   type AbortOptions,
@@ -47,12 +69,20 @@ import { SIGNING_MS } from './seal-schedule.js'
 export interface HistoryComponents {
   metadata: Metadata
   current: CurrentReplica
-  /** The cluster's time. @default this machine's */
+  /**
+   * The source of cluster time.
+   *
+   * @default this machine's clock
+   */
   clock?: Pick<Clock, 'now' | 'confirmedNow'>
   /** Peer id of this node. */
   peerId: string
   memberKeys?: Pick<MemberKeys, 'current'>
-  /** The contents that their last holders have reported as lost. @default none */
+  /**
+   * Returns the ids of the files that their last holders have reported as lost.
+   *
+   * @default none
+   */
   reportedLost?: () => readonly Uint8Array[]
 }
 
@@ -71,16 +101,29 @@ interface OpenStates {
 
 const HASH_CHARS_MIN = 6
 const ISO_TIME = /^\d{4}-\d\d-\d\dT[\d:.]+Z$/
-/** An export waits up to five seconds for the newest sealed state. */
+/**
+ * Interval at which an export polls for the newest sealed state. With `STATE_LOOKS_MAX`, it waits
+ * up to five seconds.
+ */
 const STATE_LOOK_MS = 50
 const STATE_LOOKS_MAX = 100
-/** Checking this many pages takes about two milliseconds. */
+/**
+ * Number of pages to verify before yielding to the event loop. Verifying this many takes about two
+ * milliseconds.
+ */
 const TURN_PAGES = 32
-/** A check with a `share` of the time rests after it has worked for so long. */
+/** How long a verification that is throttled by `share` works before it pauses. */
 const VERIFY_BURST_MS = 200
-/** The same for comparing rows. */
+/**
+ * Number of rows to compare before yielding to the event loop. Comparing this many takes about two
+ * milliseconds.
+ */
 const TURN_ROWS = 128
 
+/**
+ * Gives access to the cluster's metadata history: its chain of blocks and the sealed states that
+ * this node stores.
+ */
 export class History {
   readonly #components: HistoryComponents
 
@@ -89,9 +132,9 @@ export class History {
   }
 
   /**
-   * The blocks, the newest first.
+   * Yields the blocks in pages, newest first.
    *
-   * @param options.before only blocks below this height
+   * @param options.before lists only the blocks below this height
    */
   async *list(
     options: AbortOptions & { before?: number; limit?: number } = {},
@@ -101,11 +144,12 @@ export class History {
   }
 
   /**
-   * Finds a block.
+   * Looks up a block by height, hash or time.
    *
-   * @param name a height, the beginning of a block's hash, or a time (ISO 8601, or like `5000ms ago`). A time means the
-   * last block until then whose state is kept
-   * @throws NOT_FOUND if there is no such block, INVALID_ARGUMENT if several hashes have this beginning
+   * @param name a height, a prefix of a block's hash, or a time (ISO 8601, or in the form
+   *   `5000ms ago`). A time selects the last block up to that time whose state is retained
+   * @throws NOT_FOUND if there is no such block
+   * @throws INVALID_ARGUMENT if the prefix matches several hashes
    */
   async show(name: string, options: AbortOptions = {}): Promise<SignedBlock> {
     const view = await this.#read(options)
@@ -122,10 +166,11 @@ export class History {
   }
 
   /**
-   * The namespace as a block has sealed it. Once the cluster no longer keeps this state, reading it may fail
-   * with DATA_LOSS.
+   * Returns a view of the namespace as it was sealed in a block. Once the cluster no longer retains
+   * that state, reading from the view may fail with DATA_LOSS.
    *
-   * @throws NOT_FOUND if there is no such block, UNAVAILABLE if this node doesn't have its state
+   * @throws NOT_FOUND if there is no such block
+   * @throws UNAVAILABLE if this node doesn't have the block's state
    */
   async stateAt(height: number, options: AbortOptions = {}): Promise<View> {
     const opened = await this.openStates(options)
@@ -134,9 +179,9 @@ export class History {
   }
 
   /**
-   * Reports which paths differ between two blocks.
+   * Yields the paths that differ between two blocks, in pages.
    *
-   * @param to 0: the newest block
+   * @param to the height of the second block, or 0 for the newest block
    * @throws the errors of {@link stateAt}
    */
   async *diff(
@@ -164,9 +209,10 @@ export class History {
   }
 
   /**
-   * Finds when and where a content existed, or which contents a path had, in all states that this node has.
+   * Searches all states on this node for the times and paths at which `fileId` existed, or for the
+   * file versions that `path` has had.
    *
-   * @throws NOT_FOUND if none of these states contains it
+   * @throws NOT_FOUND if none of the states contains the file or path
    */
   async find(
     { path, fileId }: { path?: string; fileId?: Uint8Array },
@@ -190,7 +236,10 @@ export class History {
     }
   }
 
-  /** Finds the files of kept states that can't be restored, because the cluster no longer has their contents. */
+  /**
+   * Finds the files in retained states that can't be restored because the cluster no longer has
+   * their data.
+   */
   async contents(options: AbortOptions = {}): Promise<SealedContents> {
     const { view, store, done } = await this.openStates(options)
     try {
@@ -203,7 +252,7 @@ export class History {
   }
 
   /**
-   * Opens the stored states. Call `done` after reading: until then, none of them is deleted.
+   * Opens the stored states for reading. None of them is deleted until the caller calls `done`.
    *
    * @throws UNAVAILABLE while this node has no replica
    */
@@ -238,13 +287,14 @@ export class History {
   }
 
   /**
-   * Gives a path, with everything below it, the state that it had in a block. Entries that were added since
-   * then stay. The current state is sealed first, so that this can be reverted too.
+   * Restores a path, and everything below it, to its state in a block. Entries that were added
+   * since then are kept. The current state is sealed first, so that the restore can be reverted
+   * too. If the restore fails partway, the entries restored so far remain.
    *
-   * @param options.to where the path goes instead
+   * @param options.to a different path to restore to
    * @param options.version see {@link restorePath}
-   * @throws the errors of {@link stateAt}; NOT_FOUND if the path didn't exist. If it fails later, what was
-   * restored until then stays
+   * @throws the errors of {@link stateAt}
+   * @throws NOT_FOUND if the path didn't exist in that block
    */
   async restore(
     height: number,
@@ -267,8 +317,8 @@ export class History {
   }
 
   /**
-   * Seals the current state before a change that removes much. Doesn't wait for the signatures. If an earlier seal is
-   * still being signed, that one is enough.
+   * Seals the current state before a large deletion, without waiting for the signatures. Does
+   * nothing if an earlier seal is still being signed.
    */
   async sealBefore(options: AbortOptions = {}): Promise<void> {
     const seal = readSeal(await this.#read(options))
@@ -277,10 +327,11 @@ export class History {
   }
 
   /**
-   * Seals the metadata now. A failure doesn't mean that there will be no block: the voters may sign it later.
+   * Seals the metadata now and waits for the signed block. A block may still appear after a
+   * failure, because the voters can sign it later.
    *
-   * @returns the first block that contains everything up to this call
-   * @throws DEADLINE_EXCEEDED if the voters don't sign it in time
+   * @returns the first block that includes all changes made before this call
+   * @throws DEADLINE_EXCEEDED if the voters don't sign the block in time
    */
   async seal(options: AbortOptions = {}): Promise<SignedBlock> {
     const { index } = await this.#components.metadata.execute(newSeal(), options)
@@ -309,12 +360,13 @@ export class History {
   }
 
   /**
-   * Checks all blocks, and the sealed states that this node has.
+   * Verifies the blocks and the sealed states that this node has.
    *
-   * @param options.share the largest part of the time that it takes
+   * @param options.share the maximum fraction of the time to spend working
    * @param options.days see {@link blocksToCheck}
-   * @param options.from limits the blocks to the latest, those of the kept states, and some from this height on. The
-   * summary then has the `next` height to go on with
+   * @param options.from limits the check to the most recent blocks, the blocks with retained
+   *   states, and a window starting at this height. The summary's `next` is then the height to
+   *   continue from
    */
   async *verify({
     share = 1,
@@ -323,7 +375,7 @@ export class History {
     ...options
   }: VerifyOptions = {}): AsyncGenerator<HistoryVerifyEvent, void, undefined> {
     const view = await this.#read(options)
-    // Opening creates the store's files, which would wake the disk of an idle node for nothing.
+    // Opening the store creates its files, which would needlessly wake the disk of an idle node.
     const opened = lastHeight(view) === 0 ? undefined : await this.openStates(options)
     try {
       const stateOf = ({ index }: { index: number }) => {
@@ -352,16 +404,18 @@ export class History {
   }
 
   /**
-   * Returns the lines of a file with which the blocks can be checked anywhere.
+   * Yields the lines of an export file, which allows the blocks to be verified on any machine.
    *
-   * @throws DATA_LOSS if something is damaged
+   * @throws DATA_LOSS if the history is corrupt
    */
   async *export(options: AbortOptions = {}): AsyncGenerator<string[], void, undefined> {
-    // The block that another member has just sealed may not be here yet. Without a quorum, the local blocks must do.
+    // Catch up first, because a block that another member has just sealed may not have arrived yet.
+    // Without a quorum, fall back to the local blocks.
     await this.#components.metadata.read({ ...options, onStale: () => {} })
     const { view, store, done } = await this.openStates(options)
     try {
-      // Each member stores its copy of a state a moment after the seal. A rebuild needs the newest one.
+      // Each member stores its copy of a state shortly after the seal. Wait for the newest one,
+      // because a rebuild needs it.
       const newest = blockAt(view, lastHeight(view))
       const isMissing = () => newest && !store.versions.some(({ index }) => index === newest.index)
       for (let looks = 0; looks < STATE_LOOKS_MAX && isMissing(); looks++)
@@ -374,7 +428,8 @@ export class History {
   }
 
   /**
-   * Destroys files for good, and seals that this happened. The members delete the bytes in the background.
+   * Permanently destroys files, and seals a block that records the purge. The members delete the
+   * data in the background.
    *
    * @throws the errors of {@link purgeFiles}
    */
@@ -389,17 +444,22 @@ export class History {
     return purged
   }
 
+  /**
+   * Returns the current retention settings, which determine how long sealed states are kept and
+   * locked.
+   */
   async retention(options: AbortOptions = {}): Promise<Retention> {
     return retentionOf(await this.#read(options))
   }
 
   /**
-   * Sets for how long sealed states are kept, and locked.
+   * Sets how long sealed states are retained and locked.
    *
-   * @param options.force also if kept states end because of it
-   * @param options.dryRun changes nothing
-   * @returns the number of states that end now, and would have stayed
-   * @throws FAILED_PRECONDITION if there are such states, or if this would weaken the lock
+   * @param options.force applies the change even if it makes retained states expire
+   * @param options.dryRun only counts those states, and changes nothing
+   * @returns the number of states that expire now but would have been kept under the old settings
+   * @throws FAILED_PRECONDITION if states would expire and `force` is not set, or if the change
+   *   would weaken the lock
    */
   async setRetention(
     retention: RetentionRule & { lockMs: number },
@@ -417,7 +477,7 @@ export class History {
       const anyway = new Set(releasedBlocks(blocks, nowMs, retentionOf(view)))
       return releasedBlocks(blocks, nowMs, retention).filter((height) => !anyway.has(height))
     }
-    // While a jump of the clock is doubted, either time may be the right one.
+    // While a clock jump is unconfirmed, either time may be correct.
     const ending = [...new Set([confirmedNow(clock), clock.now()].flatMap(endingAt))]
     if (dryRun) return ending.length
     if (ending.length > 0 && !force) {
@@ -438,7 +498,7 @@ export class History {
   }
 }
 
-/** The kept states that this node has, the oldest first. */
+/** Returns the retained states that this node has, oldest first. */
 function keptStates(view: View, store: PageStore): KeptState[] {
   return retainedBlocks(view).flatMap(({ height, timeMs, index }) => {
     const version = store.versions.find((stored) => stored.index === index)
@@ -446,7 +506,9 @@ function keptStates(view: View, store: PageStore): KeptState[] {
   })
 }
 
-/** Runs a search that yields after each row, and lets other work run in between. */
+/**
+ * Runs a search that yields after each row to completion, periodically yielding to the event loop.
+ */
 async function inTurns<T>(steps: Generator<void, T, undefined>, options: AbortOptions): Promise<T> {
   const turn = yieldEvery(TURN_ROWS)
   for (;;) {
@@ -457,7 +519,7 @@ async function inTurns<T>(steps: Generator<void, T, undefined>, options: AbortOp
   }
 }
 
-/** The last block until this time whose state is kept. */
+/** Returns the last block at or before `timeMs` whose state is retained. */
 function blockUntil(view: View, timeMs: number): SignedBlock {
   const found = retainedBlocks(view).findLast((each) => each.timeMs <= timeMs)
   const block = found && blockAt(view, found.height)
@@ -485,7 +547,7 @@ async function blockByHash(
   throw new DpsError('INVALID_ARGUMENT', `${found.length} blocks have a hash with ${name}`)
 }
 
-/** Undefined for a missing block. */
+/** Yields the signed note at each height, or undefined if that block is missing. */
 function* notesAt(
   view: View,
   heights: readonly number[],

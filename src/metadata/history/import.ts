@@ -1,4 +1,4 @@
-/** Copies a node's former namespace into the cluster that it joined. */
+/** Copies a node's previous namespace into the cluster that it has joined. */
 
 import { type AbortOptions, DpsError, UPLOADS_FOLDER } from '../../base/index.js'
 import type { StateClient } from '../client/index.js'
@@ -33,26 +33,38 @@ const TRANSACTION_TTL_MS = 24 * 3600 * 1000
 export type ImportTarget = StateClient
 
 export interface ImportOptions extends AbortOptions {
-  /** Whether the holder has all blocks of a content. @default what `from` says; then files keep their segments */
+  /**
+   * Checks whether the holder has all blocks of a file.
+   *
+   * @default the placements in `from`, in which case files keep their segments
+   */
   isStored?: ((fileId: Uint8Array) => boolean) | undefined
-  /** Copies only the files and symlinks that were written after this log index, and the folders that contain them. */
+  /**
+   * If set, copies only the files and symlinks that were written after this log index, along with
+   * their parent folders.
+   */
   after?: number | undefined
-  /** Called for each entry that can't be copied. Without it, the first one stops the import. */
+  /**
+   * Called for each entry that can't be copied. If omitted, the first failure aborts the import.
+   */
   onFailure?: ((item: PutItem, message: string) => void) | undefined
 }
 
-/** True if the namespace has any entries. */
+/** Checks whether the namespace has any entries. */
 export function holdsFiles(view: View): boolean {
   return (statEntry(view, { directoryId: ROOT_DIRECTORY, names: [] }).entries ?? 0) > 0
 }
 
-/** Whether the cluster has pinned anything. */
+/** Checks whether the cluster has any pins. */
 export async function holdsPins(view: View): Promise<boolean> {
   for await (const _ of clusterPins(view)) return true
   return false
 }
 
-/** Pins in a cluster what another one has pinned. Policies that it doesn't know become `default`. */
+/**
+ * Copies the pins of one cluster into another, skipping files that are not stored on `holder`.
+ * Policies that don't exist in the target become `default`.
+ */
 export async function importPins(
   from: View,
   into: ImportTarget,
@@ -64,7 +76,7 @@ export async function importPins(
     if (!isStoredOn(from, holder, pin.fileId)) continue
     const policy = policyNamed(view, pin.policy) === undefined ? DEFAULT_POLICY : pin.policy
     const holders = [{ peerId: holder, state: 'confirmed' as const }]
-    // The node has all blocks, also of a segmented file. That is split again later.
+    // The node has all blocks, even for a segmented file, which is split into segments again later.
     const where = { written: { holders }, by: holder, copies: DEFAULT_COPIES }
     await into.execute({ type: 'pinContent', ...pin, policy, ...where }, options)
   }
@@ -76,14 +88,14 @@ export function isStoredOn(state: View, peerId: string, fileId: Uint8Array): boo
 }
 
 /**
- * Copies all entries of a namespace. If a copy was interrupted, call this again: entries that are already
- * there stay.
+ * Copies all entries of a namespace into another cluster. An interrupted import can be resumed by
+ * calling this again, because entries that were already copied are skipped.
  *
  * @param from the namespace to copy
- * @param under path of the target directory, which is created if it is missing
- * @param holder peer id of the node that stores the contents
- * @throws ALREADY_EXISTS if another entry has the same path, FAILED_PRECONDITION if the holder doesn't have a
- * content
+ * @param under path of the target directory, which is created if it doesn't exist
+ * @param holder peer id of the node that stores the files' data
+ * @throws ALREADY_EXISTS if a different entry has the same path
+ * @throws FAILED_PRECONDITION if the holder doesn't have a file's data
  */
 export async function importNamespace(
   from: View,
@@ -106,7 +118,7 @@ export async function importNamespace(
     const init = { names, transactionId, holder, isStored, onFailure, after }
     return await copy(from, into, init, options)
   } finally {
-    // If closing fails, the transaction expires by itself.
+    // If closing fails, the transaction eventually expires.
     await into.execute(close, options).catch(() => {})
   }
 }
@@ -127,8 +139,8 @@ async function copy(
   const root = statEntry(from, { directoryId: ROOT_DIRECTORY, names: [] })
   let files = 0
   /**
-   * Directories created here. Adding entries changed their times, so their attributes are restored at the
-   * end.
+   * The directories that this import created. Adding entries changes their timestamps, so their
+   * attributes are restored at the end.
    */
   const made: PutItem[] = []
   const batch = new PutBatch(async (items) => {
@@ -186,9 +198,9 @@ async function copy(
     }
     for (const info of copied) {
       const path = [...folder, info.name]
-      // Nobody could continue these uploads.
+      // Skip unfinished uploads, because no client could resume them.
       if (path[0] === UPLOADS_FOLDER) continue
-      // Buckets are always at the top.
+      // Buckets always stay at the top level.
       const above = isBucketName(path[0]) ? [] : names
       const place = { directoryId: ROOT_DIRECTORY, names: [...above, ...path] }
       const item = itemOf(info, place)

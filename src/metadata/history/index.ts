@@ -1,4 +1,4 @@
-/** Reads, compares, restores, exports and purges past states. */
+/** Reads, compares, restores, exports and purges earlier states of the metadata. */
 export { type CoveredFile, CoveredFiles } from './covered-files.js'
 export { checkExported, fileIdsOf, lastSealed, type SavedHistory } from './export.js'
 export { History } from './history.js'

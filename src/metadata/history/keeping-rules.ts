@@ -1,4 +1,7 @@
-/** The rules by which a cluster keeps files, as far as blocks don't seal them: their records may be too large for a page. */
+/**
+ * Reads and restores the settings that control how a cluster keeps files. Blocks don't seal these
+ * settings, because their records may be too large for a page.
+ */
 import { toDpsError } from '../../base/index.js'
 import type { Metadata } from '../client/index.js'
 import type { Command } from '../commands/index.js'
@@ -14,7 +17,7 @@ interface KeepingRules {
   undoWindows: [folder: DirectoryId, windowMs: number][]
 }
 
-/** Reads the retention, the undo windows, and the policies and quotas of folders. */
+/** Returns the history retention, the undo windows, and the policies and quotas of folders. */
 export function keepingRulesOf(state: Getter): KeepingRules {
   const { allMs, hourlyMs, dailyMs, weeklyMs, monthlyMs } = retentionOf(state)
   const { clusterMs, folders } = undoWindows(state)
@@ -28,9 +31,10 @@ export function keepingRulesOf(state: Getter): KeepingRules {
 }
 
 /**
- * Gives a rebuilt cluster these rules. Those of folders that it doesn't have are skipped.
+ * Applies saved settings to a rebuilt cluster. Settings for folders that don't exist in it are
+ * skipped.
  *
- * @returns a sentence for each other rule that was refused
+ * @returns a message for each of the remaining settings that was rejected
  */
 export async function applyKeepingRules(
   metadata: Pick<Metadata, 'execute'>,

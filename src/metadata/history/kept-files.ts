@@ -1,4 +1,7 @@
-/** Lists all files that the cluster keeps: current ones, past versions, and those in removed folders. */
+/**
+ * Lists all files that the cluster keeps: current files, earlier versions, and files in removed
+ * folders.
+ */
 import type { AbortOptions } from '../../base/index.js'
 import type { FileId } from '../contents/index.js'
 import type { View } from '../machine/index.js'
@@ -21,47 +24,68 @@ import {
 } from '../namespace/index.js'
 import { isRetained, sealedStates } from '../seals/index.js'
 
-/** A file, past version or pin that keeps a content in the cluster. */
+/**
+ * A file, earlier version or pin that references a content record, and thus keeps its data in the
+ * cluster.
+ */
 export interface ContentUse {
-  /** For a pin, the CID. */
+  /** The path of the file, or the CID of a pin. */
   path: string
-  /** `version`: it was replaced. `removed`: it is in the trash, alone or with its folder. */
+  /**
+   * The kind of reference. `version` means that the file was replaced; `removed` means that it is
+   * in the trash, on its own or with its folder.
+   */
   kind: 'file' | 'version' | 'removed' | 'pin'
   fileId: FileId
   sizeBytes: number
-  /** Whether a sealed state contains it. */
+  /** True if a sealed state contains the file. */
   isSealed: boolean
 }
 
-/** A file that is an entry of a current or removed folder, or a past version. */
+/**
+ * A file that the cluster keeps: either an entry of a current or removed folder, or an earlier
+ * version.
+ */
 export interface KeptFile extends ContentUse {
   names: readonly string[]
   entry: FileEntry
   directoryId: DirectoryId
   name: string
-  /** Undefined for an entry. */
+  /** The record of the earlier version, or undefined if the file is an entry of a folder. */
   version?: NumberedVersion
-  /** The log index at which the file or its folder ended. */
+  /**
+   * The log index at which the file or its folder was replaced or removed. Infinity for a current
+   * file.
+   */
   untilIndex: number
 }
 
-/** The files that the cluster keeps, with the paths that they have or would get back. */
+/**
+ * The files that the cluster keeps, each with its current path or the path that it would be
+ * restored to.
+ */
 export class KeptFiles {
   readonly versions: readonly NumberedVersion[]
   readonly #view: View
   readonly #options: AbortOptions
   readonly #states: readonly { index: number }[]
-  /** The past version of each removed folder. */
+  /** The earlier-version record of each removed folder. */
   readonly #removed = new Map<DirectoryId, NumberedVersion>()
   readonly #folders = new Map<DirectoryId, Folder | undefined>([[ROOT_DIRECTORY, ROOT]])
 
+  /**
+   * Loads the records of all earlier versions, and returns an instance that can list the kept
+   * files.
+   */
   static async read(view: View, options: AbortOptions): Promise<KeptFiles> {
     const versions: NumberedVersion[] = []
     for await (const page of pastVersions(view, options)) versions.push(...page)
     return new KeptFiles(view, versions, options)
   }
 
-  /** Only the current files below a folder, in pages. Doesn't read the past versions. */
+  /**
+   * Yields only the current files below a folder, in pages, without reading the earlier versions.
+   */
   static async *current(
     view: View,
     top: DirectoryId,
@@ -70,7 +94,7 @@ export class KeptFiles {
     const kept = new KeptFiles(view, [], options)
     const todo = [top]
     for (let id = todo.pop(); id !== undefined; id = todo.pop()) {
-      // For the whole namespace, one range is faster than one for each folder.
+      // For the whole namespace, a single range scan is faster than one scan per folder.
       const pages =
         id === ROOT_DIRECTORY
           ? kept.#entries(ALL_ENTRIES)
@@ -89,13 +113,16 @@ export class KeptFiles {
     }
   }
 
-  /** In pages. Entries first, then past versions, the oldest first. */
+  /**
+   * Yields all kept files in pages: first the folder entries, then the earlier versions, oldest
+   * first.
+   */
   async *all(): AsyncGenerator<KeptFile[]> {
     yield* this.#entries(ALL_ENTRIES)
     yield this.pastFiles()
   }
 
-  /** In the order of {@link all}. */
+  /** Returns the kept files that match `isWanted`, in the same order as {@link all}. */
   async where(isWanted: (file: KeptFile) => boolean): Promise<KeptFile[]> {
     const found: KeptFile[] = []
     for await (const page of this.all()) {
@@ -132,6 +159,10 @@ export class KeptFiles {
     }
   }
 
+  /**
+   * Returns the earlier versions that are files, oldest first. Files inside removed folders are not
+   * included.
+   */
   pastFiles(): KeptFile[] {
     return this.versions.flatMap((version) => {
       const { entry, directoryId, name, untilIndex } = version
@@ -142,12 +173,17 @@ export class KeptFiles {
     })
   }
 
-  /** The path that a past version, or the removed folder around a file, had when it ended. Undefined for a current file. */
+  /**
+   * Returns the path that an earlier version had when it was replaced or removed. For a file in a
+   * removed folder, returns the path that the folder had. Returns undefined for a current file.
+   */
   endedPathOf({ version, directoryId }: KeptFile): string | undefined {
     return version?.path ?? this.#folder(directoryId)?.endedPath
   }
 
-  /** The path that an entry has, or would get back, as a list of names. */
+  /**
+   * Returns an entry's current path, or the path that it would be restored to, as a list of names.
+   */
   namesOf({ directoryId, name, path }: EntryName & { path: string }): readonly string[] {
     const folder = this.#folder(directoryId)
     return folder === undefined ? namesInPath(path || `/${name}`) : namesIn(folder, name)
@@ -159,12 +195,15 @@ export class KeptFiles {
     return { ...file, path: pathOfNames(file.names), fileId, sizeBytes, isSealed }
   }
 
-  /** Undefined if the folder is gone for good. Moves can make a tree deeper than the stack, so this is a loop. */
+  /**
+   * Resolves a folder's location, or returns undefined if it was permanently deleted. This is
+   * iterative because moves can make a tree too deep for recursion.
+   */
   #folder(id: DirectoryId): Folder | undefined {
     const unknown: { id: DirectoryId; name: string; version: NumberedVersion | undefined }[] = []
     let at = id
     while (!this.#folders.has(at)) {
-      // Two removed folders can each have been in the other.
+      // Guard against cycles: two removed folders may each have been inside the other.
       this.#folders.set(at, undefined)
       const record = readDirectory(this.#view, at)
       if (record === undefined) break
@@ -186,11 +225,14 @@ export class KeptFiles {
 
 interface Folder {
   above: Folder | undefined
-  /** The names that lead from `above` to it, or else from the root. */
+  /** The path components from `above` to this folder, or from the root if `above` is undefined. */
   names: readonly string[]
-  /** The log index at which it, or a folder above it, was removed. Infinity for a current folder. */
+  /**
+   * The log index at which this folder or one of its ancestors was removed. Infinity for a current
+   * folder.
+   */
   untilIndex: number
-  /** The path that the removed folder had then. */
+  /** The path that the removed folder had at the time of its removal. */
   endedPath?: string | undefined
 }
 
@@ -202,6 +244,10 @@ function namesIn(folder: Folder | undefined, name: string): string[] {
   return parts.reverse().flat()
 }
 
+/**
+ * Returns the range of log indexes during which a file had this content, for determining which
+ * sealed states contain it.
+ */
 export function spanOfFile({ entry, untilIndex }: Pick<KeptFile, 'entry' | 'untilIndex'>) {
   return { from: entry.origin?.index ?? 0, until: untilIndex }
 }

@@ -1,4 +1,7 @@
-/** People write a key down as 24 words. https://github.com/bitcoin/bips/blob/master/bip-0039.mediawiki */
+/**
+ * Converts keys to and from the 24 words that users write down. See
+ * https://github.com/bitcoin/bips/blob/master/bip-0039.mediawiki
+ */
 import { entropyToMnemonic, mnemonicToEntropy } from '@scure/bip39'
 import { wordlist } from '@scure/bip39/wordlists/english.js'
 import { DpsError } from '../../base/index.js'
@@ -6,20 +9,25 @@ import { HistoryKey } from '../../chain/index.js'
 
 const WORDS = 24
 
-/** The secret as a BIP 39 mnemonic: 24 English words, separated by spaces. */
+/** Encodes a key's secret as a BIP 39 mnemonic of 24 English words, separated by spaces. */
 export function wordsOfKey({ secret }: Pick<HistoryKey, 'secret'>): string {
   return entropyToMnemonic(secret, wordlist)
 }
 
-/** The inverse of {@link wordsOfKey}. @throws INVALID_ARGUMENT as {@link secretOfWords} does */
+/**
+ * Reconstructs a key from its 24 words. This is the inverse of {@link wordsOfKey}.
+ *
+ * @throws INVALID_ARGUMENT in the same cases as {@link secretOfWords}
+ */
 export function keyOfWords(words: string): HistoryKey {
   return new HistoryKey(secretOfWords(words))
 }
 
 /**
- * Decodes a BIP 39 mnemonic of 24 words to 32 bytes. Ignores case, numbers and punctuation.
+ * Decodes a 24-word BIP 39 mnemonic to 32 bytes. Ignores case, digits and punctuation.
  *
- * @throws INVALID_ARGUMENT if the words are wrong. The message says where, if that is known, but never contains a word
+ * @throws INVALID_ARGUMENT if the words are invalid. The message gives the position of the mistake
+ *   if it is known, but never includes a word
  */
 export function secretOfWords(text: string): Uint8Array {
   const words: string[] = text.toLowerCase().match(/\p{L}+/gu) ?? []

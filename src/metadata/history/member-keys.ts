@@ -1,7 +1,7 @@
 /**
- * The keys with which the members encrypt their stored states, and secrets in the replicated state. Each member has
- * them in a file of its own. A member that lacks one requests it from the others, over the encrypted connection
- * between members.
+ * Manages the keys that members use to encrypt their stored states and the secrets in the
+ * replicated state. Each member stores the keys in a local file. A member that is missing a key
+ * requests it from the others over the encrypted cluster connection.
  */
 import { randomBytes } from 'node:crypto'
 import { type AbortOptions, DpsError, toDpsError } from '../../base/index.js'
@@ -17,29 +17,37 @@ import type { ClusterMembers } from '../members/index.js'
 import { historyKeyId } from '../seals/index.js'
 
 export interface MemberKeysComponents {
-  /** The file with the keys that this node knows. */
+  /** Path of the file that stores this node's keys. */
   path: string
   members: Pick<ClusterMembers, 'others'>
-  /** Undefined without a network. */
+  /** The cluster network, or undefined if the node runs without one. */
   network: Pick<ClusterNetwork, 'call'> | undefined
 }
 
 const TIMEOUT_MS = 5_000
 
+/**
+ * Stores this node's copies of the cluster's encryption keys, and exchanges missing keys with other
+ * members.
+ */
 export class MemberKeys {
   readonly keys: HistoryKeys
   readonly #components: MemberKeysComponents
 
-  /** @throws DATA_LOSS if the file is corrupt and has no intact copy */
+  /**
+   * Loads the keys from the key file.
+   *
+   * @throws DATA_LOSS if the file is corrupt and has no intact copy
+   */
   constructor(components: MemberKeysComponents) {
     this.#components = components
     this.keys = new HistoryKeys(components.path)
   }
 
   /**
-   * The key that the cluster uses. Undefined if it doesn't encrypt its history.
+   * Returns the cluster's current history key, or undefined if the history is not encrypted.
    *
-   * @throws UNAVAILABLE if no member could send it
+   * @throws UNAVAILABLE if the key is missing locally and no member could send it
    */
   async current(state: Getter, options: AbortOptions = {}): Promise<HistoryKey | undefined> {
     const id = historyKeyId(state)
@@ -47,7 +55,8 @@ export class MemberKeys {
   }
 
   /**
-   * Returns a key. If this node lacks it, requests it from the other members and stores it.
+   * Returns the key with the given id. If this node doesn't have it, requests it from the other
+   * members and stores it.
    *
    * @param id the key's id in hexadecimal
    * @throws UNAVAILABLE if no member could send the key
@@ -77,7 +86,11 @@ export class MemberKeys {
     })
   }
 
-  /** Answers a member's request for a key. @throws NOT_FOUND if this node doesn't have it */
+  /**
+   * Handles another member's request for a key.
+   *
+   * @throws NOT_FOUND if this node doesn't have the key
+   */
   async receive({ payload }: ClusterCall): Promise<{ payload: Uint8Array }> {
     const id = Buffer.from(payload).toString('hex')
     const key = this.keys.find(id)
@@ -85,23 +98,26 @@ export class MemberKeys {
     throw new DpsError('NOT_FOUND', `this node doesn't have the key ${id}`)
   }
 
+  /** Adds a key to this node's key file. */
   add(key: HistoryKey): Promise<void> {
     return this.keys.add(key, (path, text) => historyKeysFile(path).write(text))
   }
 
-  /** Creates a key for secrets in the replicated state. */
+  /** Generates and stores a new key for encrypting secrets in the replicated state. */
   async createSecret(): Promise<HistoryKey> {
     const key = new HistoryKey(new Uint8Array(randomBytes(HISTORY_KEY_BYTES)))
     await this.add(key)
     return key
   }
 
-  /** Turns encryption on, or replaces the key. The members then encrypt all stored states again. */
+  /**
+   * Enables history encryption, or rotates its key. The members then re-encrypt all stored states.
+   */
   async create(
     metadata: Pick<Metadata, 'execute'>,
     options: AbortOptions = {},
   ): Promise<HistoryKey> {
-    // First on disk: the cluster must never use a key that nobody has.
+    // Write the key to disk first, so that the cluster never uses a key that no node has.
     const key = await this.createSecret()
     await metadata.execute({ type: 'setHistoryKey', id: key.id }, options)
     return key

@@ -1,4 +1,4 @@
-/** Finds the files of sealed states whose contents the cluster no longer has. */
+/** Finds the files in sealed states whose data the cluster no longer has. */
 
 import { diffTrees, type PageSource, rowsOf, TreeCursor } from '../../chain/index.js'
 import {
@@ -22,44 +22,49 @@ import type { KeptState } from './find.js'
 import { PastView } from './past-view.js'
 
 /**
- * - `purged`: destroyed with `purge`
- * - `deleted`: taken out of the trash, or ended in a folder that keeps no versions
+ * The reason why a file's data is missing:
+ *
+ * - `purged`: it was destroyed with `purge`
+ * - `deleted`: it was deleted from the trash, or was replaced or removed in a folder that keeps no
+ *   versions
  * - `lost`: the cluster should have it, but no member does
  */
 export type MissingCause = 'purged' | 'deleted' | 'lost'
 
-/** A content that a path had in sealed states. */
+/** A file that appears in sealed states but whose data is missing. */
 export interface MissingFile {
   path: string
   cause: MissingCause
-  /** The first and the last block whose state has it. */
+  /** Heights of the first and the last block whose state contains the file. */
   firstHeight: number
   lastHeight: number
 }
 
 export interface SealedContents {
-  /** The kept states that were read. */
+  /** Number of retained states that were examined. */
   states: number
-  /** The kept states that this node doesn't have yet. */
+  /** Number of retained states that this node doesn't have yet. */
   unreadStates: number
-  /** The states in which at least one file has no content. */
+  /** Number of states in which at least one file's data is missing. */
   incompleteStates: number
-  /** The numbers of such files. */
+  /** Number of files with missing data, by cause. */
   purged: number
   deleted: number
   lost: number
-  /** The first {@link LISTED_MAX} of them. */
+  /** The first {@link LISTED_MAX} files with missing data. */
   files: MissingFile[]
 }
 
 const LISTED_MAX = 1000
 
 /**
- * Compares sealed states with the records of the cluster. It reads no bytes of files. Reads the first state completely, and
- * of the others only what differs. Yields after each row, so that the caller can let other work run.
+ * Finds files with missing data by comparing sealed states with the cluster's current records,
+ * without reading any file data. Reads the first state in full, and only the differences for the
+ * later ones. Yields after each row, so that the caller can let other work run.
  *
- * @param states the oldest first
- * @param reported contents that their last holder has lost, although the records say that it has them
+ * @param states ordered oldest first
+ * @param reported files that their last holder has reported as lost, even though the records still
+ *   list it as having them
  */
 export function* findMissing(
   pages: PageSource,
@@ -94,7 +99,7 @@ export function* findMissing(
     let isComplete = true
     for (const { place, fileId, cause } of places.values()) {
       yield
-      // Undefined in a folder that was removed before the state was sealed.
+      // The path is undefined if the file's folder was removed before the state was sealed.
       const path = pathAt(view, place)
       if (path === undefined || isUploadPath(path)) continue
       isComplete = false

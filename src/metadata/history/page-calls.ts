@@ -1,4 +1,4 @@
-/** Sends pages of sealed states to other members, and requests them. */
+/** Exchanges pages of sealed states with other members. */
 import { deflateRawSync, inflateRawSync } from 'node:zlib'
 import { type AbortOptions, DpsError, toDpsError } from '../../base/index.js'
 import { type NewPage, type PageName, pageName } from '../../chain/index.js'
@@ -17,16 +17,19 @@ import type { CurrentReplica, OtherMembers } from '../replica/index.js'
 export interface PageCallsComponents {
   current: CurrentReplica
   members: Pick<ClusterMembers, 'others'>
-  /** Undefined without a network. */
+  /** The cluster network, or undefined if the node runs without one. */
   network: Pick<ClusterNetwork, 'call'> | undefined
   log: Log
 }
 
-/** The payload of an answer has at most 64 KiB. */
+/**
+ * Maximum total size of the compressed pages in one response, whose payload is limited to 64 KiB.
+ */
 const ANSWER_BYTES_MAX = 48 * 1024
 const PAGE_BYTES_MAX = 2 ** 16
 const TIMEOUT_MS = 5_000
 
+/** The client and server side of the cluster call that transfers pages of sealed states. */
 export class PageCalls implements OtherMembers {
   readonly #components: PageCallsComponents
 
@@ -34,12 +37,16 @@ export class PageCalls implements OtherMembers {
     this.#components = components
   }
 
+  /** True if there is a network and at least one other member to request pages from. */
   get canAsk(): boolean {
     const { members, network } = this.#components
     return network !== undefined && members.others().length > 0
   }
 
-  /** Answers a member. Pages that are damaged here are left out. */
+  /**
+   * Handles another member's request for pages. Pages that are missing or corrupt on this node are
+   * omitted.
+   */
   async receive({ payload }: ClusterCall): Promise<{ payload: Uint8Array }> {
     const { clusterId, names } = decodePagesRequest(payload)
     const { replica } = this.#components.current
@@ -60,7 +67,10 @@ export class PageCalls implements OtherMembers {
     return { payload: encodePages(pages) }
   }
 
-  /** Requests pages from one member after the other. Pages that no member sends are missing from the result. */
+  /**
+   * Requests pages from each member in turn. Pages that no member provides are omitted from the
+   * result.
+   */
   async fetch(names: readonly PageName[], options: AbortOptions = {}): Promise<NewPage[]> {
     const { members, log } = this.#components
     const found: NewPage[] = []

@@ -1,4 +1,4 @@
-/** The sealed state of a block, which is read exactly like the current state. */
+/** Presents a block's sealed state through the same interface as the current state. */
 import { type AbortOptions, assert } from '../../base/index.js'
 import {
   getRow,
@@ -22,25 +22,34 @@ import {
 const PAGE_ROWS = 1000
 
 /**
- * Contains the namespace only: no contents, members or sessions. The constructor and all methods throw
- * DATA_LOSS if a page is damaged.
+ * A read-only view of a sealed state. It contains only the namespace, and no content records,
+ * members or sessions. The constructor and all methods throw DATA_LOSS if a page is corrupt.
  */
 export class PastView implements View {
   readonly appliedIndex: number
   /** Shared by all reads, so that the pages near the root are read only once. */
   readonly #cursor: TreeCursor
 
-  /** @param index the log index at which the state was sealed */
+  /**
+   * Opens the sealed state with the given root.
+   *
+   * @param index the log index at which the state was sealed
+   */
   constructor(pages: PageSource, { index, root }: { index: number; root: PageName }) {
     this.appliedIndex = index
     this.#cursor = new TreeCursor(pages, root)
   }
 
+  /** Returns the value of a key in the sealed state, or undefined if the key doesn't exist. */
   get(key: KeyText): StateValue | undefined {
     const value = getRow(this.#cursor, bytesOfKey(key))
     return value && StateValue.ofBytes(value)
   }
 
+  /**
+   * Yields the rows of a key range in batches, in ascending order. Reverse ranges are not
+   * supported.
+   */
   async *range(
     { gte, lt, limit = Number.POSITIVE_INFINITY, reverse = false }: KeyRange,
     { signal }: AbortOptions = {},
@@ -54,11 +63,15 @@ export class PastView implements View {
       left -= rows.length
       from = keyAfter(rows.at(-1)![0])
       yield rows
-      // Reading pages is synchronous, so other work gets its turn here.
+      // Pages are read synchronously, so yield to the event loop here.
       await new Promise((next) => setImmediate(next))
     }
   }
 
+  /**
+   * Reads up to `range.limit` rows and passes them to `use`, along with the key to continue from if
+   * the limit was reached.
+   */
   async page<T>(
     range: PageRange,
     use: (rows: readonly Row[], next: Uint8Array | undefined) => T,

@@ -1,4 +1,7 @@
-/** Finds what a purge destroys. Reads all entries and past versions, because there is no index by content. */
+/**
+ * Determines what a purge will destroy. It scans all entries and earlier versions, because there is
+ * no index by content.
+ */
 
 import { createHash } from 'node:crypto'
 import { type AbortOptions, DpsError, UPLOADS_FOLDER } from '../../base/index.js'
@@ -24,27 +27,36 @@ import { isRetained, lockedBlocks, retainedBlocks, retentionOf } from '../seals/
 import { type ContentUse, type KeptFile, KeptFiles, spanOfFile } from './kept-files.js'
 
 export interface PurgeTarget {
-  /** A file with its earlier versions, or all files in a folder. It may have been removed. Alternatively `fileId`. */
+  /**
+   * Path of a file to purge along with its earlier versions, or of a folder whose files are all
+   * purged. The path may already have been removed. Specify either this or `fileId`.
+   */
   path?: string
-  /** A content, with all files, past versions and the pin that have it. */
+  /**
+   * Id of the content to purge, along with every file, earlier version and pin that references it.
+   */
   fileId?: FileId
 }
 
 export interface PurgePlan {
   files: KeptFile[]
-  /** The pin that is removed. Only for a content. */
+  /** The pin to remove, if any. This applies only when purging by `fileId`. */
   pins: ContentUse[]
-  /** Removed folders and symlinks that leave the trash. */
+  /** Removed folders and symlinks that will be deleted from the trash. */
   dropped: NumberedVersion[]
-  /** Other files and pins with the same contents. They stay, and so do their bytes. */
+  /** Other files and pins with identical content. They are kept, and so is their data. */
   others: ContentUse[]
-  /** Changes with the list of what is destroyed. */
+  /** A hash of the list of items to destroy, which changes whenever the list does. */
   id: string
 }
 
 /**
- * @param options.nowMs the cluster's time, for locks. The commands check them again
- * @throws NOT_FOUND; PERMISSION_DENIED for a locked object; FAILED_PRECONDITION if a locked block needs a file
+ * Lists everything that purging the target would destroy, without changing anything.
+ *
+ * @param options.nowMs the cluster time, used to check locks. The purge commands check them again
+ * @throws NOT_FOUND if nothing matches the target
+ * @throws PERMISSION_DENIED if an object is locked
+ * @throws FAILED_PRECONDITION if a locked block needs one of the files
  */
 export async function planPurge(
   view: View,
@@ -82,7 +94,7 @@ async function atPath(
 ): Promise<Pick<PurgePlan, 'files' | 'dropped'>> {
   const isWithin = (names: readonly string[]) =>
     target.every((name, at) => names[at] === name) &&
-    // Buckets are not shown below the top folder.
+    // Buckets don't appear under the root folder.
     (target.length > 0 || (names.length > 0 && !isBucketName(names[0])))
   const trail = new FileTrail(view)
   const owners = new Map(kept.versions.toReversed().map((each) => [each, trail.ownerOf(each)]))
@@ -95,7 +107,7 @@ async function atPath(
   const dropped = kept.versions.filter(
     (version) => version.entry.kind !== 'file' && isWithin(kept.namesOf(owners.get(version)!)),
   )
-  // A removed file can also be named by the path that it had before its folder was moved.
+  // A removed file can also be specified by the path that it had before its folder was moved.
   if (files.length + dropped.length === 0) {
     const path = pathOfNames(target)
     const isFormer = (version: NumberedVersion) =>
@@ -113,7 +125,10 @@ async function atPath(
   return { files: [...files, ...more.reverse()], dropped }
 }
 
-/** The past files that an editor has moved from the name of one of these files to a backup name beside it. */
+/**
+ * Returns the earlier versions that an editor created by renaming one of `files` to a backup name
+ * in the same folder.
+ */
 async function backupsOf(
   view: View,
   files: readonly KeptFile[],
@@ -139,7 +154,7 @@ async function othersOf(
   files: readonly KeptFile[],
 ): Promise<ContentUse[]> {
   const listed = new Set(files.map(keyOfFile))
-  // An empty file tells nothing about another one.
+  // Ignore empty files, because an empty file reveals nothing about another one.
   const filled = files.filter(({ sizeBytes }) => sizeBytes > 0)
   const contents = new Map(filled.map(({ fileId }) => [textOfKey(fileId), fileId]))
   const others = await kept.where(
@@ -149,7 +164,7 @@ async function othersOf(
   return [...others, ...pinsOf(view, [...contents.values()])]
 }
 
-/** Every purge removes these. */
+/** Checks whether a file belongs to an upload draft. Every purge removes all drafts. */
 function isOfDraft({ kind, names: [top, folder] }: KeptFile): boolean {
   return kind === 'file' && top === UPLOADS_FOLDER && folder?.endsWith(DRAFT_SUFFIX) === true
 }

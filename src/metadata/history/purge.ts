@@ -1,4 +1,4 @@
-/** Destroys files for good: exactly those that `purge-plan.ts` has listed. */
+/** Permanently destroys exactly the files that `purge-plan.ts` has listed. */
 import { type AbortOptions, DpsError, toDpsError, UPLOADS_FOLDER } from '../../base/index.js'
 import { cidOfBytes, formatCid } from '../../content/index.js'
 import type { StateClient } from '../client/index.js'
@@ -19,18 +19,21 @@ import type { ContentUse, KeptFile } from './kept-files.js'
 import { type PurgePlan, type PurgeTarget, planPurge } from './purge-plan.js'
 
 export interface PurgeRequest extends PurgeTarget {
-  /** True: only lists. */
+  /** If true, only lists what would be destroyed. */
   dryRun?: boolean
-  /** From an earlier answer. Nothing is destroyed if the list has changed since. */
+  /**
+   * The plan id from an earlier response. Nothing is destroyed if the list of files has changed
+   * since then.
+   */
   planId?: string
 }
 
 export interface Purged {
-  /** What is destroyed. */
+  /** The files, earlier versions and pins that are destroyed. */
   items: ContentUse[]
-  /** The paths of removed folders and symlinks that leave the trash. */
+  /** Paths of the removed folders and symlinks that are deleted from the trash. */
   dropped: string[]
-  /** Other files and pins with the same contents. They stay, and so do their bytes. */
+  /** Other files and pins with identical content. They are kept, and so is their data. */
   others: ContentUse[]
   planId: string
 }
@@ -38,8 +41,11 @@ export interface Purged {
 type Executor = StateClient
 
 /**
+ * Plans a purge and carries it out, unless it is a dry run. Returns the list of affected items.
+ *
  * @param request.by peer id of this node
- * @throws the errors of {@link planPurge}; ABORTED if the files changed since they were listed
+ * @throws the errors of {@link planPurge}
+ * @throws ABORTED if the files have changed since they were listed
  */
 export async function purgeFiles(
   metadata: Executor,
@@ -67,8 +73,9 @@ export async function purgeFiles(
 }
 
 /**
- * Removes the drafts of all uploads, because nothing tells which of them have bytes of a file. Their parts are released
- * at once, so that the collection of the purge erases them.
+ * Removes the drafts of all uploads, because there is no way to tell which of them contain data of
+ * a purged file. Their parts are released immediately, so that the garbage collection that follows
+ * the purge erases them.
  */
 async function dropDrafts(metadata: Executor, view: View, options: AbortOptions): Promise<void> {
   const uploads = readEntry(view, ROOT_DIRECTORY, UPLOADS_FOLDER)
@@ -79,7 +86,7 @@ async function dropDrafts(metadata: Executor, view: View, options: AbortOptions)
       if (directoryId === undefined || !name.endsWith(DRAFT_SUFFIX)) continue
       const place = { directoryId: uploads.directoryId, names: [name] }
       await metadata.execute({ type: 'remove', place, recursive: true }, options).catch((error) => {
-        // It has ended meanwhile.
+        // The draft was removed concurrently.
         if (toDpsError(error).code !== 'NOT_FOUND') throw error
       })
       for (let isLeft = true; isLeft; ) {
@@ -106,7 +113,8 @@ async function destroy(
   for (const item of [...files, ...pins]) contents.set(textOfKey(item.fileId), { item, files: [] })
   for (const file of files) contents.get(textOfKey(file.fileId))!.files.push(file)
   for (const { fileId } of pins) {
-    // Afterwards it may not be known in which extent the content was.
+    // Record the purge before unpinning, because afterwards the content's extent may no longer be
+    // known.
     await metadata.execute({ type: 'purge', fileId, entries: [], versions: [], by }, options)
     await metadata.execute({ type: 'unpinContent', fileId }, options)
   }
@@ -117,7 +125,7 @@ async function destroy(
       const entries = some.filter(({ version }) => version === undefined)
       const versions = some.flatMap(({ version }) => version?.number ?? [])
       await metadata.execute({ type: 'purge', fileId: item.fileId, entries, versions, by }, options)
-      // A command with large files ends early.
+      // With large files, the command may stop before it has processed every item.
       const view = await metadata.read(options)
       left = [...some.filter((file) => isThere(view, file)), ...left.slice(some.length)]
     } while (left.length > 0)

@@ -1,4 +1,7 @@
-/** Gives paths the state that they had in a block. Changes the namespace only, and copies no bytes. */
+/**
+ * Restores paths to their state in a history block. This changes only the namespace and copies no
+ * file data.
+ */
 import type { AbortOptions } from '../../base/index.js'
 import type { Metadata } from '../client/index.js'
 import type { View } from '../machine/index.js'
@@ -30,7 +33,7 @@ export interface Restored {
   files: number
   folders: number
   links: number
-  /** Errors of entries that could not be restored, at most `FAILURES_MAX`. */
+  /** Error messages for the entries that could not be restored, limited to `FAILURES_MAX`. */
   failures: string[]
   failed: number
 }
@@ -38,13 +41,16 @@ export interface Restored {
 const FAILURES_MAX = 100
 
 /**
- * Entries that were added since then stay, and entries that didn't change are skipped.
+ * Restores a path, and everything below it, from a sealed state. Entries that were added since then
+ * are kept, and unchanged entries are skipped. If the restore fails partway, the entries restored
+ * so far remain.
  *
- * @param from the path in the past
- * @param to where it goes now
- * @param version the version that `to` must have, with everything below it. Files that change while this runs then stay,
- * and count as failed
- * @throws NOT_FOUND if the path didn't exist; the errors of {@link checkVersion}. If it fails later, what was restored until then stays
+ * @param from the path in the sealed state
+ * @param to the path to restore to
+ * @param version the expected version of `to` and everything below it. If given, files that change
+ *   during the restore are left alone and counted as failed
+ * @throws NOT_FOUND if the path didn't exist in the sealed state
+ * @throws the errors of {@link checkVersion}
  */
 export async function restorePath(
   source: RestoreSource,

@@ -1,4 +1,7 @@
-/** Runs on the leader: seals the metadata some time after it has changed, and releases old states. */
+/**
+ * The leader's schedule for sealing the metadata some time after it changes, and for releasing old
+ * states.
+ */
 import { type Clock, confirmedNow, PacedWorker, type Timers } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import { isLeading, type Metadata } from '../client/index.js'
@@ -24,42 +27,59 @@ export interface SealScheduleComponents {
 }
 
 export interface SealScheduleInit {
-  /** The longest time between a change and the block that contains it. 0: blocks are only made on demand. */
+  /**
+   * Maximum time between a change and the block that includes it. If 0, blocks are created only on
+   * demand.
+   */
   intervalMs: number
 }
 
-/** After this many changes, the next block is made sooner. */
+/** Number of changes after which the next block is created early. */
 const CHANGES_MANY = 10_000
 const RETRY_MS = 10_000
-/** Interval at which the leader looks for unneeded states if `history.interval` is "never". */
+/** Interval at which the leader checks for states to release if `history.interval` is "never". */
 const RELEASE_MS = 60_000
-/** Interval at which the leader reports that the cluster is running, if the history is locked. */
+/**
+ * Interval at which the leader records how long the cluster has been running, if the history is
+ * locked.
+ */
 const REPORT_MS = 10 * 60_000
-/** Factor by which the next block is made sooner. */
+/** Factor by which the sealing interval is shortened after `CHANGES_MANY` changes. */
 const SOONER = 60
 /**
- * Time in which the voters must sign a block. For the first block they read the whole state. The schedule
- * proposes no new seal before this time has passed, because it would replace the unsigned one.
+ * Timeout for the voters to sign a block. For the first block, they have to read the whole state.
+ * The schedule proposes no new seal until this time has passed, because that would replace the
+ * unsigned seal.
  */
 export const SIGNING_MS = 5 * 60_000
-/** The time doubles for each further unsigned seal, so that a very large state gets a block too. This is the most. */
+/**
+ * Upper limit for the signing timeout, which doubles after each unsigned seal so that even a very
+ * large state eventually gets a block.
+ */
 const SIGNING_MS_MAX = 32 * SIGNING_MS
 
+/**
+ * Creates the worker that seals the metadata and releases expired states. It runs on every member,
+ * but acts only on the leader.
+ */
 export function sealSchedule(
   components: SealScheduleComponents,
   { intervalMs }: SealScheduleInit,
 ): PacedWorker {
-  /** The index of the seal that the changes below follow. */
+  /** Log index of the latest seal, since which `changes` are counted. */
   let index: number | undefined
   let changes = 0
-  /** When the first of these changes was applied. */
+  /** When the first change since the latest seal was applied. */
   let changedMs = 0
-  /** When the seal was applied. */
+  /** When the latest seal was applied. */
   let sealedMs = 0
   let signingMs = SIGNING_MS
-  /** When the running time was last reported. */
+  /** When the cluster's running time was last recorded. */
   let countedMs = 0
-  /** Every member counts the changes, so that a new leader knows how old they are. */
+  /**
+   * Counts the changes since the latest seal. Every member does this, so that a new leader knows
+   * how old they are.
+   */
   const count: AppliedListener = (keys, state) => {
     const isSeal = keys === 'all' || keys.includes(SEAL_KEY)
     const newest = isSeal ? readSeal(state)?.block.index : index
@@ -71,7 +91,7 @@ export function sealSchedule(
     if (newest === index) return
     index = newest
     sealedMs = nowMs
-    // A seal is the last of the entries with which it is applied, so it contains their changes.
+    // A seal is always the last entry in its batch, so it includes the batch's changes.
     if (keys !== 'all') changes = 0
   }
   return new PacedWorker(components, (signal) => step(signal), {
@@ -85,7 +105,10 @@ export function sealSchedule(
       components.log.debug({ component: 'history', err }, 'could not seal the metadata'),
   })
 
-  /** Every member follows the reports, so a new leader continues after the last one. */
+  /**
+   * Records the time that the cluster has been running, if the history is locked. Every member
+   * tracks these reports, so that a new leader continues from the last one.
+   */
   async function countRunning(state: Getter, signal: AbortSignal): Promise<void> {
     const { metadata, clock } = components
     const ranMs = Math.floor(clock.monotonicMs() - countedMs)
@@ -115,7 +138,10 @@ export function sealSchedule(
   }
 }
 
-/** After a start, it isn't known whether something has changed since the last seal. */
+/**
+ * Returns the number of changes to assume after a start, when it is unknown whether anything has
+ * changed since the last seal.
+ */
 function unknownChanges(state: Getter): number {
   const { files, directories, symlinks } = namespaceTotals(state)
   return readSeal(state) === undefined && files + directories + symlinks === 0 ? 0 : 1

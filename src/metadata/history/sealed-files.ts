@@ -1,4 +1,7 @@
-/** Finds the files that sealed states would lose, so that a person can be asked first. */
+/**
+ * Finds the files that an operation would make unrestorable from sealed states, so that the user
+ * can be asked first.
+ */
 import type { AbortOptions } from '../../base/index.js'
 import { contentOf, type FileId, referencesOf } from '../contents/index.js'
 import type { View } from '../machine/index.js'
@@ -15,11 +18,11 @@ import {
 } from '../namespace/index.js'
 import { isRetained, sealedStates } from '../seals/index.js'
 
-/** Files of sealed states, with equal contents counted once. */
+/** A summary of files in sealed states. Identical content is counted once. */
 export interface SealedFiles {
   files: number
   sizeBytes: number
-  /** The paths of a few of them. */
+  /** A few example paths. */
   examples: string[]
 }
 
@@ -29,16 +32,17 @@ interface FoundFile {
   path: string
   fileId: FileId
   sizeBytes: number
-  /** The log index since which the file had its content. */
+  /** The log index at which the file got its current content. */
   since: number
 }
 
 /**
- * Reads past versions with all files in removed folders.
+ * Determines how dropping the given earlier versions would affect sealed states. Removed folders
+ * are examined along with all files in them.
  *
- * @returns `sealed`: the numbers of the versions of which a sealed state contains a file. `losing`: those of them
- * with a content that would be gone if all of `versions` were dropped. `lost`: all sealed files of these versions,
- * because a removed folder is dropped whole
+ * @returns `sealed`: the numbers of the versions that have a file in a sealed state. `losing`: the
+ *   subset whose content would be gone if all of `versions` were dropped. `lost`: all sealed files
+ *   of the `losing` versions, because a removed folder is dropped as a whole
  */
 export async function sealedAmong(
   view: View,
@@ -74,7 +78,10 @@ export async function sealedAmong(
   return { sealed, losing, lost: summaryOf(lost) }
 }
 
-/** The current files below a folder that sealed states contain. Leaves out folders with their own undo window. */
+/**
+ * Summarizes the current files below a folder that are part of a sealed state. Subfolders with
+ * their own undo window are skipped.
+ */
 export async function sealedBelow(
   view: View,
   folder: { directoryId: DirectoryId; names: readonly string[] },
@@ -117,7 +124,7 @@ async function* filesOfVersion(
   }
 }
 
-/** Also reads a removed folder. */
+/** Yields all files below a folder, even if the folder has been removed. */
 async function* filesBelow(
   view: View,
   top: { directoryId: DirectoryId; names: readonly string[] },

@@ -1,4 +1,4 @@
-/** The records of file locks, with their commands. */
+/** File locks in the replicated state: their records and commands. */
 export type { FileLock, LockAction, LockedFile, LockKind } from '../../wire/state/types.js'
 export { fileLocksKey, LOCK_SESSIONS } from './codec.js'
 export { LOCK_SESSION_TTL_MS_MAX } from './commands/sessions.js'

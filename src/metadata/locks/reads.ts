@@ -13,19 +13,25 @@ import {
 } from './codec.js'
 import { NO_LOCKS } from './rules.js'
 
-/** Number of files in one command. */
+/** Maximum number of files with abandoned locks that one command cleans up. */
 const ABANDONED_MAX = 512
 
-/** The locks that are held or awaited on a file. Includes those of sessions that have ended. */
+/** Returns the held and waiting locks on a file, including those of closed sessions. */
 export function locksOf(state: Getter, file: LockedFile): FileLocks {
   return state.get(fileLocksKey(file))?.record(FILE_LOCKS) ?? NO_LOCKS
 }
 
+/**
+ * Returns a lock session, or undefined if it is closed. Does not check whether the session has
+ * expired.
+ */
 export function lockSessionOf(state: Getter, session: number): LockSession | undefined {
   return state.get(lockSessionKey(session))?.record(LOCK_SESSIONS)
 }
 
-/** All files with locks. Includes the locks of sessions that have ended. */
+/**
+ * Yields every file that has locks, together with its locks. Locks of closed sessions are included.
+ */
 export async function* lockedFiles(
   view: View,
   options: AbortOptions = {},
@@ -35,7 +41,10 @@ export async function* lockedFiles(
   }
 }
 
-/** Some files with locks whose sessions have all ended. Nobody else removes these records. */
+/**
+ * Returns up to `ABANDONED_MAX` files whose locks all belong to closed sessions. The caller must
+ * clean up these records, because nothing else does.
+ */
 export async function abandonedLocks(
   view: View,
   options: AbortOptions = {},

@@ -1,14 +1,18 @@
-/** Which locks a file can have at the same time. Pure. */
+/** Rules for granting, merging and splitting byte-range locks. Pure. */
 import type { FileLock, FileLocks, WaitingLock } from '../../wire/state/types.js'
 import type { LockOwner, LockRange } from './types.js'
 
 export const NO_LOCKS: FileLocks = { held: [], waiting: [] }
 
-/** Returns a held lock of another owner that overlaps `wanted`, if at least one of the two is exclusive. */
+/**
+ * Returns the first held lock that conflicts with `wanted`. Two locks conflict if they overlap,
+ * have different owners, and at least one is exclusive.
+ */
 export function conflictOf(held: readonly FileLock[], wanted: FileLock): FileLock | undefined {
   return held.find((lock) => areInConflict(lock, wanted))
 }
 
+/** Returns all held locks that conflict with `wanted`. See {@link conflictOf}. */
 export function conflictsOf(held: readonly FileLock[], wanted: FileLock): FileLock[] {
   return held.filter((lock) => areInConflict(lock, wanted))
 }
@@ -21,11 +25,15 @@ function overlaps(a: LockRange, b: LockRange): boolean {
   return a.start < b.end && b.start < a.end
 }
 
+/** Checks whether two locks belong to the same owner in the same session. */
 export function isSameOwner(a: LockOwner, b: LockOwner): boolean {
   return a.session === b.session && a.owner === b.owner
 }
 
-/** Removes this range from the locks of its owner. */
+/**
+ * Returns the held locks after an owner has unlocked a byte range. Partly covered locks are trimmed
+ * or split.
+ */
 export function unlocked(held: readonly FileLock[], gone: LockOwner & LockRange): FileLock[] {
   return held.flatMap((lock) => {
     if (!isSameOwner(lock, gone) || !overlaps(lock, gone)) return [lock]
@@ -35,7 +43,11 @@ export function unlocked(held: readonly FileLock[], gone: LockOwner & LockRange)
   })
 }
 
-/** Adds a lock that nothing prevents. It replaces what its owner had in this range. */
+/**
+ * Returns the held locks with `added` granted. It replaces the owner's existing locks in that range
+ * and is merged with adjacent locks of the same owner and type. The caller must check for conflicts
+ * first.
+ */
 export function locked(held: readonly FileLock[], added: FileLock): FileLock[] {
   let { start, end } = added
   const others = unlocked(held, added).filter((lock) => {
@@ -49,7 +61,10 @@ export function locked(held: readonly FileLock[], added: FileLock): FileLock[] {
   return [...others, { session, owner, isExclusive, start, end }]
 }
 
-/** Gives the waiting locks that nothing prevents any more to their owners, the oldest first. */
+/**
+ * Grants the waiting locks that are no longer blocked, oldest first. Returns the resulting locks,
+ * with the newly granted ones in `given`.
+ */
 export function granted({ held, waiting }: FileLocks): FileLocks & { given: WaitingLock[] } {
   let now = held
   const given: WaitingLock[] = []

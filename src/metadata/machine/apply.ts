@@ -1,4 +1,4 @@
-/** Applies one log entry to the state: computes the writes and the answer. */
+/** Applies one log entry to the state, computing its writes and its response. */
 
 import { DpsError } from '../../base/index.js'
 import * as wire from '../../wire/state/messages.js'
@@ -12,12 +12,12 @@ import { decodeState } from './state-codec.js'
 import type { Getter } from './view.js'
 
 export interface LoggedProposal {
-  /** The index of the log entry. */
+  /** Index of the log entry. */
   index: number
   term: number
-  /** The voters of the cluster. */
+  /** Raft ids of the cluster's voters at this entry. */
   voters: readonly string[]
-  /** The leader's time, in milliseconds. See `ApplyContext`. */
+  /** The leader's time for this entry, in milliseconds. See `ApplyContext`. */
   timeMs: number
   confirmedMs?: number | undefined
   isTimeEstimated?: boolean | undefined
@@ -25,24 +25,26 @@ export interface LoggedProposal {
 }
 
 export interface Applied {
-  /** By the key's text; see `Draft`. */
+  /** The writes of the command, indexed by key. See `Draft`. */
   writes: Map<string, RowWrite>
-  /** For the feed. */
+  /** The namespace changes to publish on the change feed. */
   changes: readonly Change[]
   /** An encoded `Outcome`. */
   result: Uint8Array
 }
 
 /**
- * Pure: the same state and proposal give the same writes and result on every replica, whenever this runs. A
- * command that was already applied in its session is not applied again: the stored answer is returned.
+ * Runs a logged command against the state and returns its writes and its encoded outcome. The
+ * function is pure: the same state and proposal give the same result on every replica, at any time.
+ * If the command was already applied in its session, the stored response is returned instead.
  *
- * @throws UNIMPLEMENTED for a command of a newer program: this replica must stop
+ * @throws UNIMPLEMENTED for a command from a newer program, in which case this replica must stop
  */
 export function apply(view: Getter, logged: LoggedProposal, handlerOf: HandlerLookup): Applied {
   const { proposal, ...position } = logged
   const { timeMs } = position
-  // Looked up for a repeated command too: a replica that doesn't know the command must stop.
+  // Look up the handler even for a duplicate, because a replica that doesn't know the command must
+  // stop.
   const handler = handlerOf(proposal)
   const draft = new Draft(view)
   const earlier = claim(draft, proposal, timeMs)
@@ -63,7 +65,7 @@ export function apply(view: Getter, logged: LoggedProposal, handlerOf: HandlerLo
     return answer(draft, proposal, { status: 'done', result: handler.encodeResult(result) })
   } catch (error) {
     if (!isRefusal(error)) throw error
-    // Discards the writes of the refused command and records only that the session was used.
+    // Discard the writes of the rejected command, and record only that the session was used.
     const unchanged = new Draft(view)
     claim(unchanged, proposal, timeMs)
     return answer(unchanged, proposal, { status: 'refused', ...refusedBy(error) })
@@ -76,10 +78,16 @@ function answer(draft: Draft, proposal: Proposal, outcome: Outcome): Applied {
   return { writes: draft.writes, changes: draft.changes, result }
 }
 
-/** Enough for two paths that Linux allows. */
+/**
+ * Maximum length of a stored error message or hint. It is enough for two paths of the maximum
+ * length on Linux.
+ */
 const TEXT_CHARS_MAX = 10_000
 
-/** The answer for an error. It must fit into a record, but the paths in its texts may be larger than that. */
+/**
+ * Converts an error into a command's stored response. Long texts are truncated, because they can
+ * contain paths that wouldn't fit into a record.
+ */
 export function refusedBy({ code, reason, message, hint = '' }: DpsError): Refused {
   return { code, ...(reason && { reason }), message: shortened(message), hint: shortened(hint) }
 }
@@ -89,7 +97,10 @@ function shortened(text: string): string {
   return `${text.slice(0, TEXT_CHARS_MAX / 2)}…${text.slice(-TEXT_CHARS_MAX / 2)}`
 }
 
-/** Errors that concern only this replica. They must stop it: other replicas would compute another answer. */
+/**
+ * Codes of errors that are local to this replica. They must stop the replica, because the other
+ * replicas would compute a different response.
+ */
 const STOPS: ReadonlySet<string> = new Set([
   'DATA_LOSS',
   'INTERNAL',
@@ -97,7 +108,10 @@ const STOPS: ReadonlySet<string> = new Set([
   'UNIMPLEMENTED',
 ])
 
-/** Whether every replica gets this error from the command, so that it is the command's answer. */
+/**
+ * Checks whether an error is deterministic, meaning that every replica gets it from the command, so
+ * that it can be stored as the command's response.
+ */
 export function isRefusal(error: unknown): error is DpsError {
   return error instanceof DpsError && (!STOPS.has(error.code) || error.reason === 'CONTENT_GONE')
 }

@@ -1,36 +1,49 @@
-/** Who has asked for a command. The state machine checks the rights of the caller when it applies the command. */
+/**
+ * Identifies who requested a command. The state machine checks the caller's rights when it applies
+ * the command.
+ */
 
 import type { Folders } from '../../base/index.js'
 import * as wire from '../../wire/state/messages.js'
 import type { Caller } from '../../wire/state/types.js'
 import { encodeState } from './state-codec.js'
 
-/** Names the record in the state from which a caller has its rights. */
+/** Identifies the record in the state that grants a caller its rights. */
 export type Credential = Pick<Caller, 'kind' | 'id' | 'version'>
 
 export interface CallerOptions {
-  /** Pass it on to every command of a call. Undefined for the node itself and its owner, who may do everything. */
+  /**
+   * The caller on whose behalf the command runs. Pass it on to every command of a call. It is
+   * undefined for the node itself and its owner, who have full access.
+   */
   caller?: Caller | undefined
 }
 
-/** What a caller may do at the moment of a commit. */
+/** What a caller is allowed to do at the moment a command is applied. */
 export interface CallerRights extends Folders {
   readonly isAdmin: boolean
-  /** True for a device, and for the tokens that it has made. */
+  /** True for a device and for the tokens that it has created. */
   readonly isDevice?: boolean
-  /** Set for a device or user: its changes are its own, and not those of the node that makes them. */
+  /**
+   * The device or user to whom the changes are attributed, instead of the node that proposes them.
+   * Undefined for other callers.
+   */
   readonly author?: string | undefined
-  /** The caller as versions name it, for example `mira (device laptop)`. */
+  /** The caller's name as shown in the version history, for example `mira (device laptop)`. */
   readonly actor?: string
 }
 
-/** A text that is equal for equal callers. Only changes with the same key can share a command. */
+/**
+ * Returns a string that is the same for equivalent callers. Changes can be batched into one command
+ * only if their callers have the same key.
+ */
 export function callerKey(caller: Caller | undefined): string {
   if (caller === undefined) return ''
   const { kind, version, needs, skipsPathCheck, id } = caller
   return `${kind} ${version} ${needs} ${skipsPathCheck} ${id}`
 }
 
+/** Encodes a caller for inclusion in a proposal. */
 export function encodeCaller(caller: Caller): Uint8Array {
   return encodeState(wire.Caller, caller)
 }

@@ -1,4 +1,7 @@
-/** Encodes what surrounds a command: its entry in the log, its outcome, and the position of the state. */
+/**
+ * Encodes and decodes the envelopes around commands (proposals, log entries and outcomes), and the
+ * mark that records the state's position.
+ */
 
 import { DpsError, decodeMessage, errorReasonOf, isErrorCode, wireBytes } from '../../base/index.js'
 import { configurationOf, type SnapshotMeta } from '../../raft/index.js'
@@ -17,18 +20,26 @@ const PROPOSE_ID_CHARS_MAX = 256
 
 /** The log position, time and configuration that a state has reached. */
 export interface StateMark extends SnapshotMeta {
-  /** The feature level of the cluster, or of an applied command if that is higher. Programs of a lower level can't read the records. */
+  /**
+   * The feature level of the cluster, or that of an applied command if it is higher. Programs with
+   * a lower level can't read the records.
+   */
   level: number
   timeMs: number
-  /** The part of `timeMs` that the leader doubted. Missing if it is 0. */
+  /** How many milliseconds of `timeMs` the leader considered unconfirmed. It is omitted if 0. */
   unconfirmedMs?: number
 }
 
+/** Encodes a proposal: a command together with its session, sequence number and caller. */
 export function encodeProposal(proposal: Proposal): Uint8Array {
   return encodeState(wire.Proposal, proposal)
 }
 
-/** The body is a view of `bytes`. @throws INVALID_ARGUMENT */
+/**
+ * Decodes and validates a proposal. Its body is a view of `bytes`, not a copy.
+ *
+ * @throws INVALID_ARGUMENT if the proposal is malformed
+ */
 export function decodeProposal(bytes: Uint8Array): Proposal {
   const proposal = decodeEnvelope(wire.Proposal, bytes)
   const { session, seq, lowest, tag, version } = proposal
@@ -39,18 +50,18 @@ export function decodeProposal(bytes: Uint8Array): Proposal {
   return proposal
 }
 
-/** What the leader adds to the time of an entry if it doubts this time. */
+/** Extra fields that the leader adds to a log entry when it doubts the entry's timestamp. */
 export interface DoubtedTime {
-  /** The time that has certainly come. */
+  /** The latest time that has definitely been reached. */
   confirmedMs: number
-  /** True if the time was counted on without a clock, so that it may be too early. */
+  /** True if the time was extrapolated without a wall clock, so it may be too early. */
   isTimeEstimated?: boolean
 }
 
 /**
- * Encodes the data of a log entry.
+ * Encodes the data of a log entry, which consists of the leader's time and a proposal.
  *
- * @param given a proposal, or its encoded bytes
+ * @param given the proposal, either as an object or already encoded
  */
 export function encodeEntry(
   timeMs: number,
@@ -61,13 +72,19 @@ export function encodeEntry(
   return encodeState(wire.LogEntry, { timeMs, proposal, ...doubt })
 }
 
-/** @throws INVALID_ARGUMENT */
+/**
+ * Decodes the data of a log entry, including its proposal.
+ *
+ * @throws INVALID_ARGUMENT if the entry is malformed
+ */
 export function decodeEntry(data: Uint8Array): Omit<LogEntry, 'proposal'> & { proposal: Proposal } {
   const entry = decodeEnvelope(wire.LogEntry, data)
   return { ...entry, proposal: decodeProposal(entry.proposal) }
 }
 
-/** The tag of the command in an encoded entry. Undefined if the entry is malformed. */
+/**
+ * Returns the tag of the command in an encoded log entry, or undefined if the entry is malformed.
+ */
 export function tagOfEntry(data: Uint8Array): number | undefined {
   try {
     return decodeEntry(data).proposal.tag
@@ -76,21 +93,34 @@ export function tagOfEntry(data: Uint8Array): number | undefined {
   }
 }
 
+/**
+ * Encodes the outcome of a command, as it is stored in the session and returned to the proposer.
+ */
 export function encodeOutcome(outcome: Outcome): Uint8Array {
   return encodeState(wire.Outcome, outcome)
 }
 
-/** @throws INVALID_ARGUMENT */
+/**
+ * Decodes the outcome of a command.
+ *
+ * @throws INVALID_ARGUMENT if the outcome is malformed
+ */
 export function decodeOutcome(bytes: Uint8Array): Outcome {
   return decodeEnvelope(wire.Outcome, bytes)
 }
 
 export const SESSIONS = recordCodec('a session', wire.SessionRecord)
 
+/** Encodes a state mark for storage under `MARK_KEY`. */
 export function encodeMark({ configuration, ...rest }: StateMark): Uint8Array {
   return WireMark.encode(markToWire({ configuration, ...rest }))
 }
 
+/**
+ * Decodes a stored state mark.
+ *
+ * @throws INVALID_ARGUMENT if the mark is malformed
+ */
 export function decodeMark(bytes: Uint8Array): StateMark {
   return markFromWire(decodeMessage('state mark', () => WireMark.decode(bytes, MARK_LIMITS)))
 }
@@ -120,10 +150,16 @@ function markFromWire({ voters, learners, ...mark }: WireMark): StateMark {
   return { level, index, term, timeMs, configuration, ...(unconfirmedMs > 0 && { unconfirmedMs }) }
 }
 
+/** Encodes the payload of a snapshot's first piece, which contains the state mark. */
 export function encodeSnapshotHead(mark: StateMark): Uint8Array {
   return SnapshotHead.encode({ mark: markToWire(mark) })
 }
 
+/**
+ * Decodes the payload of a snapshot's first piece and returns the state mark.
+ *
+ * @throws INVALID_ARGUMENT if the payload is malformed
+ */
 export function decodeSnapshotHead(bytes: Uint8Array): StateMark {
   const { mark } = decodeMessage('snapshot head', () =>
     SnapshotHead.decode(bytes, { limits: { mark: MARK_LIMITS.limits } }),
@@ -134,14 +170,23 @@ export function decodeSnapshotHead(bytes: Uint8Array): StateMark {
 
 export interface SnapshotTotals {
   records: number
-  /** 32 bytes. */
+  /** The chained SHA-256 hash (32 bytes) of all pieces before the tail. */
   digest: Uint8Array
 }
 
+/**
+ * Encodes the payload of a snapshot's last piece: the number of records and the hash of all earlier
+ * pieces.
+ */
 export function encodeSnapshotTail({ records, digest }: SnapshotTotals): Uint8Array {
   return SnapshotTail.encode({ records, digest: wireBytes(digest) })
 }
 
+/**
+ * Decodes the payload of a snapshot's last piece.
+ *
+ * @throws INVALID_ARGUMENT if the payload is malformed
+ */
 export function decodeSnapshotTail(bytes: Uint8Array): SnapshotTotals {
   const { records, digest } = decodeMessage('snapshot tail', () => SnapshotTail.decode(bytes))
   return { records, digest }
@@ -150,16 +195,25 @@ export function decodeSnapshotTail(bytes: Uint8Array): SnapshotTotals {
 /** The member to which a proposal is forwarded. */
 export interface ProposeTarget {
   clusterId: string
-  /** The member's Raft id. */
+  /** Raft id of the target member. */
   to: string
-  /** The sender's Raft id, if it waits until it has applied the command itself. */
+  /**
+   * Raft id of the sender. It is set if the sender will wait until it has applied the command
+   * itself.
+   */
   waiting?: string
 }
 
+/** Encodes the header of a forwarded proposal. The proposal itself is sent as the request body. */
 export function encodeProposeRequest(target: ProposeTarget): Uint8Array {
   return ProposeRequest.encode(target)
 }
 
+/**
+ * Decodes the header of a forwarded proposal.
+ *
+ * @throws INVALID_ARGUMENT if it is malformed or contains an id that is too long
+ */
 export function decodeProposeRequest(bytes: Uint8Array): ProposeTarget {
   const { clusterId, to, waiting } = decodeMessage('propose', () => ProposeRequest.decode(bytes))
   if ([clusterId, to, waiting].some(({ length }) => length > PROPOSE_ID_CHARS_MAX)) {
@@ -172,7 +226,10 @@ function bad(message: string): DpsError {
   return new DpsError('INVALID_ARGUMENT', message)
 }
 
-/** The error for a refusal. A code that this program doesn't know becomes INTERNAL. */
+/**
+ * Converts the outcome of a rejected command back into an error. A code that this program doesn't
+ * know becomes INTERNAL.
+ */
 export function refusal({ code, reason = '', message, hint }: Refused): DpsError {
   const details = { reason: errorReasonOf(reason), ...(hint !== '' && { hint }) }
   return new DpsError(isErrorCode(code) ? code : 'INTERNAL', message, details)

@@ -1,4 +1,4 @@
-/** The parts of a command of the replicated state machine. */
+/** Types for defining the commands of the replicated state machine. */
 
 import * as wire from '../../wire/state/messages.js'
 import type { Caller, Nothing, Proposer } from '../../wire/state/types.js'
@@ -8,85 +8,126 @@ import type { Draft } from './draft.js'
 import { decodeState, encodeState } from './state-codec.js'
 import type { Getter } from './view.js'
 
-/** The caller of the API for whom a node proposes a command. The other members can't verify it. */
+/** The API caller on whose behalf a node proposes a command. The other members can't verify it. */
 export type Actor = Omit<Proposer, 'peerId'>
 
 export const NO_ACTOR: Actor = { who: '', account: '', from: '', callId: '' }
 
-/** The input of a handler besides its command. It is the same on every replica. */
+/**
+ * Everything that a handler receives besides the command itself. It is identical on every replica.
+ */
 export interface ApplyContext {
   /** The state, including the writes that this command has made so far. */
   readonly view: Draft
   /**
-   * The index of the log entry. It is unique and increases, so a handler can use it as a new id or version.
+   * Index of the log entry. It is unique and increasing, so a handler can use it as a new id or
+   * version.
    */
   readonly index: number
-  /** The term of the log entry. */
+  /** Raft term of the log entry. */
   readonly term: number
   /** The voters in the cluster's configuration at this entry. */
   readonly voters: readonly string[]
-  /** The leader's time when it accepted the command, in milliseconds since the epoch. Only `correctTime` sets it back. */
+  /**
+   * The leader's time when it accepted the command, in milliseconds since the Unix epoch. It never
+   * decreases, except through `correctTime`.
+   */
   readonly timeMs: number
-  /** The time that has certainly come, if the leader doubts a jump of the clocks. Otherwise that is `timeMs`. */
+  /**
+   * The latest time that has definitely been reached. It is set only if the leader doubts a clock
+   * jump; otherwise use `timeMs`.
+   */
   readonly confirmedMs?: number | undefined
-  /** True if the leader has counted `timeMs` on without a clock. The true time may be later. */
+  /** True if the leader extrapolated `timeMs` without a wall clock. The real time may be later. */
   readonly isTimeEstimated?: boolean | undefined
-  /** The version with which the command was proposed. The behaviour of a released version never changes. */
+  /**
+   * The version with which the command was proposed. The behaviour of a released version never
+   * changes.
+   */
   readonly commandVersion: number
-  /** Who has asked for the command. Undefined for the node itself and its owner. */
+  /** The caller that requested the command, or undefined for the node itself and its owner. */
   readonly caller?: Caller | undefined
-  /** The rights that the caller has now. The table of commands sets it whenever there is a caller. */
+  /** The caller's current rights. The command table sets this whenever there is a caller. */
   readonly rights?: CallerRights | undefined
-  /** Known for the commands that the audit log records. */
+  /**
+   * The node and actor that proposed the command. It is set for commands that the audit log
+   * records.
+   */
   readonly proposer?: Proposer | undefined
 }
 
 /**
- * One command. All methods are pure and synchronous: they use no clock, no randomness and nothing outside
- * `context`. A change to what `request` or `check` accepts or to what `apply` does needs a higher `version`: replicas
- * that don't know the new version then stop instead of diverging. This includes the texts of errors, because
- * answers are stored in the replicated state.
+ * The definition of a command. All methods must be pure and synchronous: they may not use a clock,
+ * randomness or anything outside `context`.
+ *
+ * Any change to what `request` or `check` accepts, or to what `apply` does, requires a higher
+ * `version`, so that replicas that don't know the new version stop instead of diverging. This
+ * includes the code and reason of an error. Its wording may change, because it is stored only in
+ * the session rows, which are neither sealed nor compared between replicas.
  */
 export interface CommandDefinition<T extends string, C, R> {
   readonly type: T
-  /** Identifies the command on the wire and in the log. A tag is never reused for another command. */
+  /**
+   * Identifies the command on the wire and in the log. A tag is never reused for another command.
+   */
   readonly tag: number
-  /** @default 1 */
+  /**
+   * The newest version of the command that this program implements.
+   *
+   * @default 1
+   */
   readonly version?: number
   /**
-   * The lowest version that can express this command. While some members are older, the command is proposed with
-   * a version that all of them know. @default `version`, so the command waits until all members are updated
+   * Returns the lowest version that can express the given command. While some members run an older
+   * release, the command is proposed in a version that all of them support.
+   *
+   * @default `version`, so the command is unavailable until all members have been updated
    */
   leastVersion?(command: NoInfer<C>): number
-  /** The fields of the command, from `protos/dps/state/v1/`. */
+  /** The protobuf message with the command's fields, from `protos/dps/state/v1/`. */
   readonly request: wire.Message<C>
-  /** @default no fields */
+  /**
+   * The protobuf message with the command's result.
+   *
+   * @default no fields
+   */
   readonly result?: wire.Message<R>
   /**
-   * Validates what the message can't express, because the bytes may come from any member.
+   * Validates constraints that the protobuf message can't express. This is necessary because the
+   * bytes may come from any member.
    *
-   * @throws INVALID_ARGUMENT
+   * @throws INVALID_ARGUMENT if the command is invalid
    */
   check?(command: NoInfer<C>): void
   /**
-   * What the audit log says. It gets the state before the command, which may still be refused, and returns undefined
-   * for a use that needs no entry. `null`: the command never changes rights, members or the rules for keeping data.
+   * Describes the command for the audit log, or returns undefined if this use needs no entry. It
+   * receives the state from before the command, which may still be rejected. Use `null` for a
+   * command that never changes rights, members or retention rules.
    */
   readonly audit: ((command: NoInfer<C>, before: Getter) => Deed | undefined) | null
   /**
-   * If this throws a `DpsError`, that error is the command's answer and nothing is written. Any other error
-   * stops the replica.
+   * Applies the command to the state and returns its result. If it throws a deterministic
+   * `DpsError` (see `isRefusal`), that error becomes the command's response and nothing is written.
+   * Any other error stops the replica.
    */
   apply(context: ApplyContext, command: NoInfer<C>): NoInfer<R>
 }
 
-/** A {@link CommandDefinition} as the state machine runs it. */
+/** A {@link CommandDefinition} in the form in which the state machine runs it. */
 export interface CommandHandler<T extends string, C, R>
   extends Pick<CommandDefinition<T, C, R>, 'type' | 'tag' | 'version' | 'leastVersion' | 'apply'> {
   audit?(command: C, before: Getter): Deed | undefined
-  /** @throws INVALID_ARGUMENT */
+  /**
+   * Encodes the command's fields.
+   *
+   * @throws INVALID_ARGUMENT if a value can't be represented
+   */
   encode(command: C): Uint8Array
-  /** @throws INVALID_ARGUMENT */
+  /**
+   * Decodes and validates the command's fields.
+   *
+   * @throws INVALID_ARGUMENT if the bytes are malformed or the command is invalid
+   */
   decode(bytes: Uint8Array): C
   encodeResult(result: R): Uint8Array
   decodeResult(bytes: Uint8Array): R
@@ -94,10 +135,17 @@ export interface CommandHandler<T extends string, C, R>
 
 export type AnyHandler = CommandHandler<string, object, unknown>
 
-/** Looks a command up in the table. @throws UNIMPLEMENTED for a command, or a version of it, that it doesn't have */
+/**
+ * Looks up the handler for a command's tag and version.
+ *
+ * @throws UNIMPLEMENTED if the command, or this version of it, is unknown
+ */
 export type HandlerLookup = (command: { tag: number; version: number }) => AnyHandler
 
-/** Makes the handler of a command. Its types follow from the messages. */
+/**
+ * Creates the handler for a command definition. Its request and result types are inferred from the
+ * protobuf messages.
+ */
 export function defineCommand<const T extends string, C extends object, R = Nothing>(
   definition: CommandDefinition<T, C, R>,
 ): CommandHandler<T, C, R> {

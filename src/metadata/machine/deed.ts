@@ -1,35 +1,48 @@
-/** How commands describe themselves for the audit log. Pure. */
+/** Types and pure helpers with which commands describe themselves in the audit log. */
 import { DAY_MS, HOUR_MS, humanBytes } from '../../base/index.js'
 
-/** What a command does. It must not contain a secret, or a hash of one. */
+/** The audit log's description of a command. It must not contain a secret or the hash of one. */
 export interface Deed {
-  /** In camel case, for example `removeNode`. @default the type of the command */
+  /**
+   * Name of the action in camel case, for example `removeNode`.
+   *
+   * @default the type of the command
+   */
   action?: string
-  /** The changed user, token, node or rule, with the new values. */
+  /** The user, token, node or rule that was changed, with its new values. */
   subject?: string
-  /** The folder or file that is concerned. */
+  /** Path of the affected file or folder. */
   path?: string | undefined
-  /** True if people without the role `admin` can cause it. @default false */
+  /**
+   * True if users without the `admin` role can trigger the action.
+   *
+   * @default false
+   */
   isRoutine?: boolean
-  /** True if one call needs many of these commands. Only the first gets an entry, which counts the others. */
+  /**
+   * True if a single call issues many of these commands. Only the first gets an audit entry, which
+   * counts the others.
+   */
   isPiece?: boolean
 }
 
-/** `mira: admin, new password` */
+/** Formats a name followed by its non-empty values, for example `mira: admin, new password`. */
 export function withValues(name: string, values: readonly (string | false | undefined)[]): string {
   const given = values.filter(Boolean)
   return given.length === 0 ? name : `${name}: ${given.join(', ')}`
 }
 
+/** Formats a size limit in bytes for the audit log. 0 becomes `no limit`. */
 export function limitText(bytes: number): string {
   return bytes === 0 ? 'no limit' : humanBytes(bytes)
 }
 
+/** Formats a lifetime for the audit log, for example `for 1h`. 0 becomes `no expiry`. */
 export function lifetimeText(ttlMs: number): string {
   return ttlMs === 0 ? 'no expiry' : `for ${durationText(ttlMs)}`
 }
 
-/** Rounded, and written as the options of commands are. */
+/** Formats a duration in the syntax of CLI options, rounded to a single unit, for example `3d`. */
 export function durationText(ms: number): string {
   if (ms >= 2 * DAY_MS) return `${Math.round(ms / DAY_MS)}d`
   if (ms >= HOUR_MS) return `${Math.round(ms / HOUR_MS)}h`

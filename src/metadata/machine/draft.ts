@@ -6,61 +6,71 @@ import { StateValue } from './state-value.js'
 import type { Getter } from './view.js'
 
 /**
- * The limit for key and value together: a record must fit into one piece of a snapshot and into one log
- * entry.
+ * Maximum size, in bytes, of a key and its value combined. A record must fit into one snapshot
+ * piece and into one log entry.
  */
 export const RECORD_BYTES_MAX = 2 ** 19
 
-/** A change of one key. */
+/** A write to, or deletion of, a single key. */
 export interface RowWrite {
   readonly key: KeyText
-  /** Undefined: the key is removed. */
+  /** The new value, or undefined to delete the key. */
   readonly value: StateValue | undefined
   /**
-   * True if the key did not exist before. If it is removed again before the next flush, nothing is written to
-   * disk.
+   * True if the key did not exist before. If it is deleted again before the next flush, nothing is
+   * written to disk.
    */
   readonly fresh: boolean
 }
 
 /**
- * A state with uncommitted writes on top, visible only through this object. It keeps values without copying
- * them.
+ * Buffers uncommitted writes on top of a state. The writes are visible only through this object,
+ * and their values are not copied.
  */
 export class Draft implements Getter {
   readonly #base: Getter
-  /** In the order in which the keys were first written. */
+  /** The buffered writes, in the order in which their keys were first written. */
   readonly writes = new Map<KeyText, RowWrite>()
-  /** Reported to the readers of the feed. They don't belong to the state. */
+  /** The namespace changes to publish on the change feed. They are not part of the state. */
   readonly changes: Change[] = []
 
   constructor(base: Getter) {
     this.#base = base
   }
 
+  /** Returns the value of a key, taking the buffered writes into account. */
   get(key: KeyText): StateValue | undefined {
     const write = this.writes.get(key)
     return write === undefined ? this.#base.get(key) : write.value
   }
 
-  /** Every method that writes throws INVALID_ARGUMENT if the record is too large. */
+  /**
+   * Sets a key to already encoded bytes.
+   *
+   * @throws INVALID_ARGUMENT if the record is too large, as does every method that writes
+   */
   put(key: KeyText, bytes: Uint8Array): void {
     this.#write(key, StateValue.ofBytes(bytes), false)
   }
 
   /**
-   * Like `put`, for a key that certainly doesn't exist. This saves a disk write if the key is removed again
-   * soon.
+   * Sets a key that is known not to exist yet. Compared with `put`, this saves a disk write if the
+   * key is deleted again soon.
    */
   putNew(key: KeyText, bytes: Uint8Array): void {
     this.#write(key, StateValue.ofBytes(bytes), true)
   }
 
-  /** @param isNew true only if the key certainly doesn't exist */
+  /**
+   * Sets a key to a record, which is encoded only when its bytes are needed.
+   *
+   * @param isNew pass true only if the key is known not to exist
+   */
   putRecord<T>(key: KeyText, record: T, codec: RecordCodec<T>, isNew = false): void {
     this.#write(key, StateValue.ofRecord(record, codec), isNew)
   }
 
+  /** Buffers the deletion of a key, whether or not the key exists. */
   delete(key: KeyText): void {
     this.#write(key, undefined, false)
   }

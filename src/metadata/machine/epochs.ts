@@ -1,10 +1,11 @@
 /**
- * Epochs tell whether a position of the log is in the past of a state. Index and term can't, because a cluster that
- * was restored from a backup uses both again. Pure.
+ * Epochs determine whether a log position is part of a state's history. Index and term alone can't,
+ * because a cluster that was restored from a backup reuses both. All functions are pure.
  *
- * An epoch is a run of entries in one term. It begins with a command, and is named by the index of that command and the
- * time that the leader wrote beside it. A restored cluster begins a new term, which ends the epoch of its backup.
- * Old epochs are dropped. Nothing can be said about their positions then.
+ * An epoch is a run of entries within one term. It starts with a command, and is identified by that
+ * command's index and the leader's timestamp for it. A restored cluster starts a new term, which
+ * ends the epoch in which the backup was taken. Old epochs are eventually dropped, after which
+ * their positions can no longer be checked.
  */
 
 import { DAY_MS } from '../../base/index.js'
@@ -16,14 +17,26 @@ import { latestSetBack } from './set-backs.js'
 import { recordCodec } from './state-codec.js'
 import type { Getter, View } from './view.js'
 
-/** A resumed snapshot of a virtual machine continues its term. Its clock jumps, and that ends the epoch. */
+/**
+ * Maximum duration of an epoch. A resumed virtual machine snapshot continues its old term, but its
+ * clock jumps, which ends the epoch.
+ */
 const EPOCH_MS_MAX = 10 * 60 * 1000
 
-/** A computer that is used once a year still finds its position. */
+/**
+ * How long epochs are kept. It is long enough that a computer used once a year can still find its
+ * position.
+ */
 const KEPT_MS = 400 * DAY_MS
-/** So many stay however old they are. So a wrong clock, or a long time without changes, drops no recent ones. */
+/**
+ * Minimum number of epochs that are kept regardless of age, so that a wrong clock or a long idle
+ * period can't drop the most recent ones.
+ */
 const KEPT_MIN = 1000
-/** For each new epoch. More than one, so that they become fewer after a busy year. */
+/**
+ * Maximum number of old epochs dropped for each new one. It is more than one so that the total
+ * shrinks again after a busy year.
+ */
 const DROPPED_MAX = 2
 
 const LATEST_KEY = keyOf(PREFIX.meta, 'epoch')
@@ -31,16 +44,20 @@ const LATEST_KEY = keyOf(PREFIX.meta, 'epoch')
 const EPOCHS = recordCodec('an epoch', wire.Epoch)
 
 export interface EpochPosition {
-  /** No command with a higher index was applied. */
+  /** Log index of the position. No command with a higher index had been applied. */
   index: number
-  /** The name of the epoch, a dot, and the generation of the latest set-back. Empty before the first command. */
+  /**
+   * The name of the epoch, followed by a dot and the generation of the latest rollback. It is empty
+   * before the first command.
+   */
   epoch: string
 }
 
 /**
- * The writes with which an entry ends or begins an epoch. Undefined for nearly all entries.
+ * Returns the writes that end or start an epoch at this log entry, or undefined if there are none,
+ * as is the case for nearly all entries.
  *
- * @param leaderMs the time beside a command. Undefined for other entries
+ * @param leaderMs the leader's timestamp if the entry is a command, otherwise undefined
  */
 export function epochWrites(
   state: Getter,
@@ -61,7 +78,11 @@ export function epochWrites(
   return draft.writes
 }
 
-/** Adds the ended epoch to the earlier ones, and drops the oldest. @returns the fields that `begun` needs to find them */
+/**
+ * Appends the epoch that has just ended to the list of earlier epochs, and drops the oldest ones.
+ *
+ * @returns the fields that the new epoch, `begun`, needs to find the list
+ */
 function keepEpoch(draft: Draft, latest: Epoch, begun: Epoch): Pick<Epoch, 'kept' | 'oldest'> {
   let { kept = 0, oldest = latest.first, ...ended } = latest
   const linked: Epoch = { ...ended, next: begun.first, nextBeganMs: begun.beganMs }
@@ -70,7 +91,8 @@ function keepEpoch(draft: Draft, latest: Epoch, begun: Epoch): Pick<Epoch, 'kept
   for (let left = DROPPED_MAX; left > 0 && kept > KEPT_MIN; left--) {
     const key = keyOf(PREFIX.epochs, oldest)
     const { next = 0, nextBeganMs = 0 } = draft.get(key)!.record(EPOCHS)
-    // A date far in the future is from a wrong clock, and must not keep the later epochs.
+    // A timestamp far in the future comes from a wrong clock, and must not keep later epochs from
+    // being dropped.
     if (Math.abs(begun.beganMs - nextBeganMs) < KEPT_MS) break
     draft.delete(key)
     kept--
@@ -79,7 +101,7 @@ function keepEpoch(draft: Draft, latest: Epoch, begun: Epoch): Pick<Epoch, 'kept
   return { kept, oldest }
 }
 
-/** The position that this state has reached. */
+/** Returns the log position, with its epoch, that this state has reached. */
 export function epochPosition(view: Pick<View, 'get' | 'appliedIndex'>): EpochPosition {
   const latest = view.get(LATEST_KEY)?.record(EPOCHS)
   if (latest === undefined) return { index: 0, epoch: '' }
@@ -87,18 +109,27 @@ export function epochPosition(view: Pick<View, 'get' | 'appliedIndex'>): EpochPo
   return { index: latest.last || view.appliedIndex, epoch }
 }
 
-/** The generation of the latest set-back before this position. 0 if there was none, or the position is malformed. */
+/**
+ * Returns the generation of the latest rollback before a position, or 0 if there was none or the
+ * position is malformed.
+ */
 export function generationOf({ epoch }: Pick<EpochPosition, 'epoch'>): number {
   return Number(/^\d+\.\d+\.(\d{1,15})$/.exec(epoch)?.[1] ?? 0)
 }
 
-/** Whether the position is from before the oldest epoch that is kept. It may be in the past of this state, or not. */
+/**
+ * Checks whether a position is older than the oldest retained epoch. If so, it is unknown whether
+ * the position is part of this state's history.
+ */
 export function isForgotten(state: Getter, { epoch }: Pick<EpochPosition, 'epoch'>): boolean {
   const { kept = 0, oldest = 0 } = state.get(LATEST_KEY)?.record(EPOCHS) ?? {}
   return kept >= KEPT_MIN && firstOf(epoch) > 0 && firstOf(epoch) < oldest
 }
 
-/** Whether a state of the same cluster is known to have gone through this position. */
+/**
+ * Checks whether a position is known to be part of this state's history. The position must come
+ * from the same cluster.
+ */
 export function hasPassed(
   view: Pick<View, 'get' | 'appliedIndex'>,
   { index, epoch }: EpochPosition,
@@ -107,13 +138,16 @@ export function hasPassed(
   const first = firstOf(epoch)
   const found = (view.get(keyOf(PREFIX.epochs, first)) ?? view.get(LATEST_KEY))?.record(EPOCHS)
   if (found === undefined || !epoch.startsWith(`${nameOf(found)}.`)) return false
-  // A resumed snapshot may have continued its epoch.
+  // A resumed virtual machine snapshot may have continued its epoch after a rollback.
   const setBack = latestSetBack(view)
   if (generationOf({ epoch }) < setBack.generation && index >= setBack.index) return false
   return index >= found.first && index <= (found.last || view.appliedIndex)
 }
 
-/** Like {@link hasPassed}, for an index that may be from before the epoch began. */
+/**
+ * Checks whether a position is part of this state's history. Unlike {@link hasPassed}, it accepts
+ * an index from before the start of the epoch.
+ */
 export function hasPassedIndexAndEpoch(
   view: Pick<View, 'get' | 'appliedIndex'>,
   { index, epoch }: EpochPosition,
@@ -121,7 +155,7 @@ export function hasPassedIndexAndEpoch(
   return hasPassed(view, { index: Math.max(index, firstOf(epoch)), epoch })
 }
 
-/** 0 for a malformed name. */
+/** Returns the index at which the named epoch starts, or 0 if the name is malformed. */
 function firstOf(epoch: string): number {
   return Number(/^(\d{1,15})\./.exec(epoch)?.[1] ?? 0)
 }

@@ -1,9 +1,10 @@
 /**
- * The feature level of a cluster: which commands all of its members know.
+ * The feature level of a cluster, which determines the commands that all its members support.
  *
- * Members may run different versions of dps-node, and a member must stop at a command that it doesn't know. So a
- * new command may enter the log only when all members know it. The leader asks the members for their level, and
- * raises the level in the state to the lowest of them (`cluster/upkeep.ts`). It never goes back.
+ * Members may run different versions of dps-node, and a member has to stop when it encounters a
+ * command that it doesn't know. A new command may therefore enter the log only once all members
+ * support it. The leader asks the members for their levels and raises the level in the state to the
+ * lowest of them (`cluster/upkeep.ts`). The level never decreases.
  */
 
 import { DpsError } from '../../base/index.js'
@@ -15,17 +16,20 @@ import { recordCodec } from './state-codec.js'
 import type { Getter } from './view.js'
 
 interface Release {
-  /** The version of dps-node. */
+  /** Version number of the dps-node release. */
   name: string
-  /** Numbers of commands that were new in this release. */
+  /** Tags of the commands that this release introduced. */
   commands: readonly number[]
-  /** Highest versions, by the number of the command, if the release knows more than version 1. */
+  /**
+   * Highest supported version of each command, keyed by tag, for commands with a version above 1.
+   */
   versions: Readonly<Record<number, number>>
 }
 
 /**
- * What each release has added, from level 1 on. The entry of a published release never changes, because its programs
- * claim that level. So the first addition after a release begins a new entry, and raises `FEATURE_LEVEL`. A test checks both.
+ * The commands and versions that each release added, starting at level 1. The entry of a published
+ * release never changes, because programs of that release advertise its level. The first addition
+ * after a release must therefore start a new entry and raise `FEATURE_LEVEL`. A test checks both.
  */
 export const RELEASES: Release[] = [
   {
@@ -47,15 +51,17 @@ export const RELEASES: Release[] = [
   },
 ]
 
-/** The level of a new cluster. Every program has it. */
+/** The feature level of a new cluster, which every program supports. */
 export const FIRST_LEVEL = 1
 
-/** The level of this program. */
+/** Returns the highest feature level that this program supports. */
 export function programLevel(): number {
   return RELEASES.length
 }
 
-/** The level that all members must have before this command may enter the log. */
+/**
+ * Returns the feature level that all members must support before this command may enter the log.
+ */
 export function requiredLevel({ tag, version }: { tag: number; version: number }): number {
   const release = RELEASES.findIndex(
     ({ commands, versions }) => version <= (versions[tag] ?? (commands.includes(tag) ? 1 : 0)),
@@ -66,16 +72,17 @@ export function requiredLevel({ tag, version }: { tag: number; version: number }
 const LEVEL_KEY = keyOf(PREFIX.meta, 'level')
 const LEVEL = recordCodec('the feature level', wire.Counter)
 
-/** The level that all members of the cluster have. */
+/** Returns the feature level recorded in the state, which all members of the cluster support. */
 export function readFeatureLevel(view: Getter): number {
   const value = view.get(LEVEL_KEY)
   return value === undefined ? FIRST_LEVEL : value.record(LEVEL)
 }
 
 /**
- * The level of commands that this node may propose. A cluster of one may use everything that its program knows.
+ * Returns the highest feature level at which this node may propose commands. A single-node cluster
+ * may use everything that its program supports.
  *
- * @param replica without one, nothing new may be proposed
+ * @param replica the open replica. Without one, only the first level is usable
  */
 export function usableFeatureLevel(
   replica: { machine: Getter & { mark: SnapshotMeta } } | undefined,
@@ -85,7 +92,11 @@ export function usableFeatureLevel(
   return voters.length + learners.length === 1 ? programLevel() : readFeatureLevel(replica.machine)
 }
 
-/** @throws UNIMPLEMENTED for the level of a newer program */
+/**
+ * Checks that this program supports a feature level.
+ *
+ * @throws UNIMPLEMENTED if the level belongs to a newer program
+ */
 export function checkKnownLevel(level: number): void {
   if (level <= programLevel()) return
   throw new DpsError(

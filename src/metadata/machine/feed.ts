@@ -1,63 +1,87 @@
-/** The latest changes of the namespace, for readers that follow them. */
+/** The change feed, which streams recent namespace changes to readers. */
 import type { AbortOptions } from '../../base/index.js'
 
-/** One change of one entry. A folder that moves or is removed is one change, whatever it contains. */
+/**
+ * A change to a single entry. Moving or removing a folder is one change, regardless of what the
+ * folder contains.
+ */
 export interface Change {
   readonly kind: 'added' | 'changed' | 'removed' | 'moved'
   /** The path after the change, or the last path of a removed entry. */
   readonly path: string
-  /** The path before the change, if the entry moved. It may have replaced another entry at `path`. */
+  /**
+   * The previous path, if the entry was moved. The move may have replaced another entry at `path`.
+   */
   readonly from?: string
-  /** The index of the command that made the change, and the new version of the entry. */
+  /** Log index of the command that made the change, which is also the entry's new version. */
   readonly version: number
 }
 
-/** A position in the changes of one cluster. It is valid at each of its members. */
+/** A position in a cluster's change feed. It is valid on every member of that cluster. */
 export interface FeedPosition {
   readonly clusterId: string
-  /** All changes up to this index are known. */
+  /** Log index up to which the reader has seen all changes. */
   readonly index: number
-  /** An epoch that the state had reached, at this index or later. Only readers outside of the node get one. */
+  /**
+   * An epoch that the state had reached at this index or later. It is provided only to readers
+   * outside the node.
+   */
   readonly epoch?: string
 }
 
 export interface FeedPage {
-  /** Continue from here after an interruption. */
+  /** The position from which to resume after an interruption. */
   readonly position: FeedPosition
   /**
-   * True if changes may be missing before this page: the reader must read again whatever it has kept of the
-   * namespace. This page then contains no changes, and the next ones contain all changes after `position`.
+   * True if changes before this page may have been missed, so the reader must reload whatever it
+   * has cached of the namespace. A reset page contains no changes, and the following pages contain
+   * all changes after `position`.
    */
   readonly isReset: boolean
-  /** In the order in which they happened. All changes of a command are in one page. */
+  /**
+   * The changes, in the order in which they happened. The changes of one command are never split
+   * across pages.
+   */
   readonly changes: readonly Change[]
 }
 
 export interface ChangeFeedInit {
-  /** Limit for the memory of the changes that are kept for readers. @default 4 MiB */
+  /**
+   * Maximum memory, in bytes, for the changes that are buffered for readers.
+   *
+   * @default 4 MiB
+   */
   bytesMax?: number
 }
 
-/** Returns a change as one reader sees it. Undefined: not at all. */
+/**
+ * Maps a change to the form in which a reader sees it, or to undefined if it is hidden from that
+ * reader.
+ */
 type SeenAs = (change: Change) => Change | undefined
 
 const BYTES_MAX = 4 * 2 ** 20
-/** Estimated memory of a change without its paths. */
+/** Estimated memory, in bytes, of one change, excluding its paths. */
 const CHANGE_BYTES = 128
-/** A page ends after this many changes, but never within a command. */
+/**
+ * Target number of changes per page. A page can be longer, because the changes of one command are
+ * never split.
+ */
 const PAGE_CHANGES = 256
 
 /**
- * Keeps the latest changes in memory, once for all readers, so a slow reader costs nothing. A reader that is so
- * far behind that its next changes are gone gets a reset. It also gets one if it has missed changes from before this
- * node was restarted or received the whole state, and when the node moved to another cluster. The versions of folders
- * then tell it where to look.
+ * Buffers recent changes in memory. All readers share one buffer, so a slow reader costs nothing
+ * extra.
+ *
+ * A reader gets a reset if it falls so far behind that its next changes have been evicted, if it
+ * missed changes from before this node restarted or received a snapshot, or if the node has moved
+ * to another cluster. It can then compare folder versions to find out what changed.
  */
 export class ChangeFeed {
   readonly #bytesMax: number
   #changes: Change[] = []
   #bytes = 0
-  /** All changes after this position are kept. Undefined until the state is open. */
+  /** The position after which all changes are buffered. It is undefined until the state is open. */
   #start: FeedPosition | undefined
   readonly #waiting = new Set<() => void>()
 
@@ -65,7 +89,10 @@ export class ChangeFeed {
     this.#bytesMax = bytesMax
   }
 
-  /** The state is at this position now, and the changes that led to it are unknown. */
+  /**
+   * Discards the buffer and restarts the feed at `start`. Call this when the state has reached that
+   * position through changes that are unknown.
+   */
   restart(start: FeedPosition): void {
     this.#start = start
     this.#changes = []
@@ -73,7 +100,7 @@ export class ChangeFeed {
     this.#wakeReaders()
   }
 
-  /** Adds the changes of one command. */
+  /** Appends the changes of one command and wakes the readers. */
   add(changes: readonly Change[]): void {
     if (changes.length === 0 || this.#start === undefined) return
     for (const change of changes) {
@@ -92,10 +119,11 @@ export class ChangeFeed {
   }
 
   /**
-   * Follows the changes until the signal aborts.
+   * Yields pages of changes as they happen, until the signal aborts.
    *
-   * @param options.since continues after this position. Without it the first page is a reset
-   * @param options.seenAs changes that the reader doesn't see neither fill a page nor cause one
+   * @param options.since the position after which to resume. Without it, the first page is a reset
+   * @param options.seenAs filters and maps the changes for this reader. Hidden changes neither
+   *   count towards a page nor trigger one
    */
   async *read(
     options: AbortOptions & { since?: FeedPosition; seenAs?: SeenAs } = {},
@@ -145,7 +173,7 @@ export class ChangeFeed {
     return { position: { clusterId, index }, isReset: false, changes }
   }
 
-  /** The place of the first change with a higher version. */
+  /** Returns the array index of the first change whose version is higher than `version`. */
   #after(version: number): number {
     let low = 0
     let high = this.#changes.length

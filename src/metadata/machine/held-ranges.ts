@@ -1,9 +1,11 @@
 /**
- * The rows that the receiver of a snapshot has already, in ranges with a hash each. They may be of any states. The
- * sender skips a range only if its own rows in it have the same hash.
+ * Summarizes the rows that the receiver of a snapshot already has, as key ranges with one hash
+ * each, so that the sender can skip them. The rows may come from any mix of states, because the
+ * sender skips a range only if its own rows in that range have the same hash.
  *
- * A summary has the layout of the records in a piece: for each range its last key, and its hash as the value. A range
- * begins after the one before.
+ * A summary uses the same layout as the records in a snapshot piece: one record per range, with the
+ * range's last key as the key and its hash as the value. Each range starts right after the previous
+ * one.
  */
 import { createHash } from 'node:crypto'
 import { compareKeys, keyAfter, readU32, STATE_RANGE, writeU32 } from './keys.js'
@@ -12,9 +14,12 @@ import type { Row } from './view.js'
 
 const DIGEST_BYTES = 32
 const NUMBER_BYTES = 4
-/** A range is at least this many times as large as its part of the summary. */
+/** Minimum ratio between the size of a range's rows and the size of its entry in the summary. */
 const RANGE_FACTOR_MIN = 256
-/** Ranges grow with the rows before them. The summary grows by 0.7 of this size each time the state doubles. */
+/**
+ * Controls the size of the summary. Ranges grow in proportion to the rows before them, so the
+ * summary grows by about 0.7 times this value whenever the state doubles.
+ */
 const SUMMARY_STEP_BYTES = 256 * 1024
 
 export interface HeldRange {
@@ -22,40 +27,43 @@ export interface HeldRange {
   readonly gte: Uint8Array
   readonly lt: Uint8Array
   readonly lastKey: Uint8Array
-  /** See {@link RowsDigest}. */
+  /** Hash of the rows in the range. See {@link RowsDigest}. */
   readonly digest: Uint8Array
 }
 
-/** The sha2-256 of rows, in the layout of the records in a piece. */
+/** Computes the SHA-256 hash of a sequence of rows, laid out as in a snapshot piece. */
 export class RowsDigest {
   readonly #hash = createHash('sha256')
   readonly #head = new Uint8Array(RECORD_HEAD_BYTES)
 
+  /** Adds a row to the hash, prefixed with the lengths of its key and value. */
   add([key, value]: Row): void {
     writeU32(this.#head, 0, key.byteLength)
     writeU32(this.#head, 4, value.byteLength)
     this.#hash.update(this.#head).update(key).update(value)
   }
 
+  /** Returns the 32-byte hash. No more rows can be added afterwards. */
   finish(): Uint8Array {
     return this.#hash.digest()
   }
 }
 
-/** Cuts sorted rows into ranges. */
+/** Splits a sorted stream of rows into hashed ranges, and builds the summary from them. */
 export class Summarizer {
   readonly #ranges: Row[] = []
   #digest = new RowsDigest()
   #lastKey: Uint8Array | undefined
   #allBytes = 0
-  /** Of the range that has not ended yet. */
+  /** Size, in bytes, of the rows in the current, unfinished range. */
   #rangeBytes = 0
 
-  /** The first key that may be added. */
+  /** The smallest key that may be added next. */
   get next(): Uint8Array {
     return this.#lastKey === undefined ? STATE_RANGE.gte : keyAfter(this.#lastKey)
   }
 
+  /** Adds the next row in key order, and closes the current range once it is large enough. */
   add(row: Row): void {
     const [key, value] = row
     const bytes = RECORD_HEAD_BYTES + key.byteLength + value.byteLength
@@ -68,7 +76,9 @@ export class Summarizer {
     if (this.#rangeBytes >= factor * summaryBytes) this.#endRange()
   }
 
-  /** @returns the summary. Empty without rows */
+  /**
+   * Closes the last range and returns the encoded summary, which is empty if no rows were added.
+   */
   finish(): Uint8Array {
     if (this.#rangeBytes > 0) this.#endRange()
     return encodeRecords(this.#ranges)
@@ -81,7 +91,11 @@ export class Summarizer {
   }
 }
 
-/** @throws DATA_LOSS if the summary is malformed */
+/**
+ * Decodes a summary into its ranges.
+ *
+ * @throws DATA_LOSS if the summary is malformed
+ */
 export function rangesIn(summary: Uint8Array): HeldRange[] {
   const ranges: HeldRange[] = []
   for (const [lastKey, digest] of recordsOf(summary)) {
@@ -94,7 +108,10 @@ export function rangesIn(summary: Uint8Array): HeldRange[] {
   return ranges
 }
 
-/** The record that a piece has in place of the rows of a range. Its key is empty. */
+/**
+ * Returns the placeholder record that a piece contains instead of the rows of a range that the
+ * receiver already has. Its key is empty.
+ */
 export function keptRecord({ number, digest }: HeldRange): Row {
   const value = new Uint8Array(NUMBER_BYTES + digest.byteLength)
   writeU32(value, 0, number)
@@ -102,7 +119,11 @@ export function keptRecord({ number, digest }: HeldRange): Row {
   return [new Uint8Array(0), value]
 }
 
-/** The range that the value of a {@link keptRecord} names. @throws DATA_LOSS if none has its number and hash */
+/**
+ * Returns the range that the value of a {@link keptRecord} refers to.
+ *
+ * @throws DATA_LOSS if no range has that number and hash
+ */
 export function keptRange(ranges: readonly HeldRange[], value: Uint8Array): HeldRange {
   const range = value.byteLength < NUMBER_BYTES ? undefined : ranges[readU32(value, 0)]
   if (range !== undefined && compareKeys(range.digest, value.subarray(NUMBER_BYTES)) === 0) {

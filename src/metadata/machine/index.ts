@@ -1,4 +1,7 @@
-/** The replicated state machine: keys, drafts, sessions, stores and snapshots. It knows no command, the table is passed in. */
+/**
+ * The replicated state machine: keys, drafts, sessions, stores and snapshots. It does not depend on
+ * the application's commands; the command table is passed in.
+ */
 export type {
   Caller,
   Outcome,

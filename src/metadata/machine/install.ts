@@ -11,31 +11,34 @@ import { checkedValue, plainBytes, withChecksum } from './values.js'
 import type { Row } from './view.js'
 
 const PAGE_ROWS = 4096
-/** Removing the rows of ranges that differ writes a batch when it has so many. */
+/**
+ * Number of writes at which a batch is flushed while the rows of outdated ranges are being deleted.
+ */
 const BATCH_WRITES_MAX = 50_000
 
-/** The state that a replica has while it receives another one. */
+/** The current state of a replica that is receiving a snapshot. */
 export interface OwnState {
   store: StateGeneration
-  /** Checks a stored value and returns its content. */
+  /** Verifies the checksum of a stored value and returns the value without it. */
   open(key: Uint8Array, stored: Uint8Array): Uint8Array
 }
 
 /**
- * Prepares a generation for an install. It keeps the rows that earlier transfers have left in it, and gets a copy of the
- * replica's own rows after those. Nothing relies on where the rows came from, so this may be interrupted at any point.
+ * Prepares a generation to receive a snapshot. It keeps the rows that earlier transfers left in the
+ * generation, and copies in the replica's own rows that sort after them. Nothing depends on where
+ * the rows came from, so this can be interrupted at any point.
  *
- * @param own undefined: nothing is copied
- * @param check is called now and then, and throws to stop
- * @returns the summary of its rows
- * @throws DATA_LOSS if a row is damaged
+ * @param own the replica's current state, or undefined to copy nothing
+ * @param check called periodically; it throws to cancel the preparation
+ * @returns the summary of the generation's rows
+ * @throws DATA_LOSS if a row is corrupt
  */
 export async function prepareInstall(
   store: StateGeneration,
   own: OwnState | undefined,
   check: () => void,
 ): Promise<Uint8Array> {
-  // An earlier install was finished, but not adopted.
+  // A mark means that an earlier install was finished but never adopted.
   if (store.get(MARK_KEY) !== undefined) await store.write([{ key: MARK_KEY, value: undefined }])
   const summarizer = new Summarizer()
   for await (const rows of pagesOf(store, STATE_RANGE)) {
@@ -51,7 +54,7 @@ export async function prepareInstall(
   return summarizer.finish()
 }
 
-/** The stored rows of a range, without the mark. */
+/** Yields the stored rows of a range in pages, excluding the mark. */
 async function* pagesOf(store: StateGeneration, { gte, lt }: CursorRange): AsyncGenerator<Row[]> {
   const cursor = store.cursor({ gte, lt })
   try {
@@ -68,17 +71,18 @@ async function* pagesOf(store: StateGeneration, { gte, lt }: CursorRange): Async
 
 export interface GenerationInstallInit {
   meta: SnapshotMeta
-  /** The result of {@link prepareInstall}. */
+  /** The summary returned by {@link prepareInstall}. */
   summary: Uint8Array
   /** Closes the install and deletes its generation. */
   onAbort(cause?: unknown): Promise<void>
-  /** Throws if the complete state must not be used. */
+  /** Validates the complete state, and throws if it must not be used. */
   check: ((received: StateGeneration) => Promise<void>) | undefined
 }
 
 /**
- * Receives a state from another replica. Each piece is durable once `write` resolves. A row that the generation had
- * before stays only if the sender names the hash of its range.
+ * Receives a snapshot from another replica into a state generation. Each piece is durable once
+ * `write` resolves. A row that was already in the generation is kept only if the sender confirms
+ * the hash of its range.
  */
 export class GenerationInstall implements StateInstall {
   readonly meta: SnapshotMeta
@@ -87,7 +91,7 @@ export class GenerationInstall implements StateInstall {
   readonly #init: GenerationInstallInit
   readonly #held: readonly HeldRange[]
   readonly #changes = new SerialQueue()
-  /** Each held range before this one was kept or removed. */
+  /** Index of the next held range to process. All earlier ranges have been kept or deleted. */
   #nextHeld = 0
   #received = 0
   #mark: StateMark | undefined
@@ -107,25 +111,29 @@ export class GenerationInstall implements StateInstall {
     this.#held = rangesIn(init.summary)
   }
 
+  /** Number of the state generation that the snapshot is written to. */
   get generation(): number {
     return this.store.generation
   }
 
+  /** Number of pieces stored so far, which is also the number of the next expected piece. */
   get received(): number {
     return this.#received
   }
 
-  /** Undefined until the install is finished. */
+  /** The mark of the received state, or undefined until the install has finished. */
   get mark(): StateMark | undefined {
     return this.#finished ? this.#mark : undefined
   }
 
   /**
-   * Two transfers of the same state may write to one install. Each continues after the pieces of the other.
+   * Verifies and stores the next piece of the snapshot. Two transfers of the same state may write
+   * to one install, each continuing after the other's pieces.
    *
-   * @throws DATA_LOSS if the piece is damaged or belongs to another state. ABORTED if it is not the next
-   * piece: it was not written, and the sender may continue with the right one. UNIMPLEMENTED for the state of
-   * a newer program
+   * @throws DATA_LOSS if the piece is corrupt or belongs to a different state
+   * @throws ABORTED if it is not the next piece. Nothing was written, and the sender may continue
+   *   with the right piece
+   * @throws UNIMPLEMENTED if the state was written by a newer program
    */
   async write(chunk: Uint8Array): Promise<void> {
     const { kind, number, payload } = decodePiece(chunk)
@@ -147,6 +155,12 @@ export class GenerationInstall implements StateInstall {
     this.#received++
   }
 
+  /**
+   * Validates the received state and writes its mark, which makes it complete. Concurrent calls
+   * share one attempt, and a failed call can be retried.
+   *
+   * @throws DATA_LOSS if pieces are missing
+   */
   finish(): Promise<void> {
     this.#finishing ??= this.#finish().catch((error) => {
       this.#finishing = undefined
@@ -158,24 +172,29 @@ export class GenerationInstall implements StateInstall {
   async #finish(): Promise<void> {
     if (!this.#whole) throw broken(`it ends after ${plural(this.#received, 'piece')}`)
     await this.#init.check?.(this.store)
-    // The mark is written last: only a complete state has one.
+    // Write the mark last, so that only a complete state has one.
     const value = withChecksum(MARK_KEY, encodeMark(this.#mark!))
     await this.#change(() => this.store.write([{ key: MARK_KEY, value }]))
     this.#finished = true
   }
 
-  /** Does nothing if the install was adopted. */
+  /**
+   * Discards the install and deletes its generation. Does nothing if the install has been adopted.
+   */
   abort(): Promise<void> {
     return this.#init.onAbort()
   }
 
-  /** Ends the install, and leaves its rows for the next one. */
+  /** Closes the install, but keeps its rows so that the next install can reuse them. */
   async close(): Promise<void> {
     await this.#changes.close()
     await this.store.close()
   }
 
-  /** A failure discards the install: its rows are in doubt, or a full disk needs their space. */
+  /**
+   * Runs a write to the generation, and discards the install if it fails, because the rows can then
+   * no longer be trusted or a full disk needs their space.
+   */
   async #change(work: () => Promise<void>): Promise<void> {
     try {
       await this.#changes.run(work)
@@ -192,7 +211,8 @@ export class GenerationInstall implements StateInstall {
     if (mark.index !== index || mark.term !== term) {
       throw broken(`of index ${mark.index}, term ${mark.term} instead of ${index}, ${term}`)
     }
-    // Raft checks later changes of members against the configuration in `meta`.
+    // Raft validates later membership changes against the configuration in `meta`, so the two must
+    // match.
     if (!isDeepStrictEqual(mark.configuration, this.meta.configuration)) {
       throw broken('its members are not those that were announced')
     }
@@ -240,7 +260,10 @@ export class GenerationInstall implements StateInstall {
     this.#whole = true
   }
 
-  /** Adds the removal of the next held range to a batch, before any row of the snapshot goes into this range. */
+  /**
+   * Adds the deletion of the next held range to a batch. This must happen before any row of the
+   * snapshot is written to that range.
+   */
   async #removeHeld(writes: StoreWrite[]): Promise<void> {
     for await (const rows of pagesOf(this.store, this.#held[this.#nextHeld++]!)) {
       for (const [key] of rows) writes.push({ key, value: undefined })

@@ -1,116 +1,125 @@
 /**
- * Keys of the replicated state: a letter for the subject, a slash, then fixed-width numbers and text.
- * Their byte order is the order of every listing and of snapshots.
+ * Keys of the replicated state. A key consists of a letter for the kind of record, a slash, and
+ * then fixed-width numbers and text. Listings and snapshots are ordered by the bytes of the keys.
  */
 import { assert } from '../../base/index.js'
 
 /**
- * The first letters of all keys, by subject. Every module takes its letters from this list. A letter is never
- * reused for another subject.
+ * The key prefix for each kind of record. Every module takes its prefixes from this list, and a
+ * prefix is never reused for another kind.
  */
 export const PREFIX = {
   /** Records about the state and the cluster as a whole. */
   meta: 'm/',
-  /** Sessions by id. */
+  /** Client sessions, keyed by id. */
   sessions: 's/',
-  /** Outcomes of a session's commands. */
+  /** Stored outcomes of commands, keyed by session and sequence number. */
   outcomes: 'r/',
-  /** Epochs of the log that have ended, by their first index. */
+  /** Log epochs that have ended, keyed by their first index. */
   epochs: 'E/',
-  /** Signed blocks by height. */
+  /** Signed history blocks, keyed by height. */
   blocks: 'b/',
-  /** Members and former members, by peer id. */
+  /** Current and former members, keyed by peer id. */
   nodes: 'n/',
   invitations: 'i/',
   directories: 'd/',
-  /** Entries by directory and name. */
+  /** Directory entries, keyed by directory and name. */
   entries: 'e/',
-  /** Contents that were destroyed on purpose, by file id. */
+  /** File contents that were deliberately purged, keyed by file id. */
   purges: 'g/',
-  /** Directories that were removed and still have entries. */
+  /** Removed directories whose entries have not been deleted yet. */
   detached: 't/',
   transactions: 'u/',
-  /** Entries that will expire, by time, directory and name. */
+  /** Entries that are due to expire, keyed by expiry time, directory and name. */
   expiries: 'w/',
-  /** Past versions by number, the oldest first. */
+  /** Earlier versions, keyed by version number, oldest first. */
   pastVersions: 'v/',
-  /** The numbers of the past versions of each name. */
+  /** Index from each name to the numbers of its earlier versions. */
   pastNames: 'p/',
-  /** The numbers of the past versions of each file, by its id. */
+  /** Index from each file's id to the numbers of its earlier versions. */
   pastIds: 'V/',
-  /** The positions of files and symlinks that have moved, by id. */
+  /** Current locations of files and symlinks that have been moved, keyed by id. */
   positions: 'M/',
-  /** Notes for `undo` by number, the oldest first. */
+  /** Change notes for `undo`, keyed by number, oldest first. */
   notes: 'N/',
-  /** The last change of each author that can't be undone. */
+  /** Each author's most recent change that can't be undone. */
   irreversible: 'I/',
-  /** Contents by file id. */
+  /** Content records, keyed by file id. */
   contents: 'c/',
-  /** Extents by number. */
+  /** Extents, keyed by number. */
   extents: 'x/',
-  /** The contents of each extent. */
+  /** Index from each extent to the contents that it stores. */
   extentContents: 'f/',
-  /** The extents placed on each node. */
+  /** Index from each node to the extents placed on it. */
   placements: 'a/',
-  /** The extents that each node must still confirm. */
+  /** Index from each node to the extents that it has yet to confirm. */
   unconfirmed: 'z/',
-  /** The latest changes of extents, of their contents and of their placements, in pages. */
+  /** Recent changes to extents, their contents and their placements, stored in pages. */
   ledgerChanges: 'X/',
-  /** The segmented files that may have to be written anew, by file id. */
+  /** Segmented files that may need to be rewritten, keyed by file id. */
   untidyFiles: 'Z/',
-  /** The extents that each node still fills with small files. */
+  /** The extents that each node is still filling with small files. */
   openExtents: 'o/',
-  /** Policies by name. */
+  /** Storage policies, keyed by name. */
   policies: 'l/',
-  /** How often each policy is used. */
+  /** Usage count of each storage policy. */
   policyUses: 'q/',
-  /** Folders whose files must still get the policy of the folder. */
+  /** Folders whose files have yet to inherit the folder's policy. */
   changedFolders: 'k/',
-  /** Locks by kind, directory and name. */
+  /** Locks, keyed by kind, directory and name. */
   locks: 'L/',
-  /** Sessions of nodes that have locks. */
+  /** Lock sessions of the nodes that hold locks. */
   lockSessions: 'y/',
-  /** Access keys of S3 clients, by id. */
+  /** Access keys of S3 clients, keyed by id. */
   s3Keys: 'K/',
-  /** What anybody may do in a bucket, by its name. */
+  /** Public access rules of each bucket, keyed by bucket name. */
   publicAccess: 'A/',
-  /** Files that are public by a policy of their own, by directory and name. */
+  /** Files that are public because of their own policy, keyed by directory and name. */
   publicFiles: 'O/',
-  /** What the cluster keeps below each folder, by directory. */
+  /** Storage usage below each folder, keyed by directory. */
   usage: 'B/',
-  /** Users by name. */
+  /** Users, keyed by name. */
   users: 'U/',
-  /** The logins of each user, by the user's name. */
+  /** Each user's logins, keyed by user name. */
   logins: 'G/',
-  /** The stars of each person, by the user's name. */
+  /** Each user's starred items, keyed by user name. */
   stars: 'S/',
-  /** Tokens of users and programs, by id. */
+  /** Access tokens of users and programs, keyed by id. */
   tokens: 'T/',
-  /** The last contact and the trouble of each device, by the id of its token. */
+  /** Last contact and sync problems of each device, keyed by the id of its token. */
   devices: 'H/',
-  /** Questions about mass changes and their answers, by the name of the user whose device has asked. */
+  /**
+   * Confirmation prompts for mass changes and their answers, keyed by the name of the user whose
+   * device asked.
+   */
   questions: 'F/',
-  /** The changes of each question, by its id. */
+  /** The changes that each confirmation prompt is about, keyed by its id. */
   questionedChanges: 'Y/',
-  /** Entries of the audit log, by journal and number. */
+  /** Audit log entries, keyed by journal and number. */
   audit: 'J/',
-  /** The number of entries that each journal of the audit log has got. */
+  /** Number of entries that have been appended to each journal of the audit log. */
   auditCounts: 'j/',
-  /** Quotas of folders, by directory. */
+  /** Folder quotas, keyed by directory. */
   quotas: 'Q/',
-  /** Pins of the cluster, by file id. */
+  /** Cluster-wide pins, keyed by file id. */
   pins: 'D/',
-  /** The segments of segmented files, by file id. */
+  /** Segment lists of segmented files, keyed by file id. */
   segments: 'P/',
-  /** Objects of vaults that wait for their deletion, by vault and number. */
+  /** Vault objects that are pending deletion, keyed by vault and number. */
   retiredObjects: 'W/',
-  /** The number and size of the cold contents of each vault. */
+  /** Number and total size of the cold contents in each vault. */
   coldTotals: 'C/',
-  /** The contents that are cold or wait for it, by their policies and the time of their last use. */
+  /**
+   * Contents that are in cold storage or are waiting to move there, keyed by policy and time of
+   * last use.
+   */
   tiers: 'R/',
 } as const
 
-/** A key as text with one character for each byte (Latin-1). Texts compare and sort exactly as the bytes do. */
+/**
+ * A key as a string with one Latin-1 character per byte. These strings compare and sort exactly
+ * like the bytes.
+ */
 export type KeyText = string
 
 export type KeyPart = string | number | Uint8Array
@@ -118,7 +127,7 @@ export type KeyPart = string | number | Uint8Array
 const encoder = new TextEncoder()
 const NOT_ASCII = /[\x80-\uffff]/
 
-/** Numbers become big-endian u64, text becomes UTF-8. */
+/** Concatenates parts into a key. Numbers are encoded as big-endian u64, and strings as UTF-8. */
 export function keyOf(...parts: readonly KeyPart[]): KeyText {
   let key = ''
   for (const part of parts) {
@@ -144,18 +153,24 @@ function textOfU32(value: number): string {
   )
 }
 
+/** Converts a key from its string form to bytes. The inverse of {@link textOfKey}. */
 export function bytesOfKey(key: KeyText): Uint8Array {
   const bytes = new Uint8Array(key.length)
-  // A native call would first move a small array out of V8's heap, which takes longer than this loop.
+  // A native call would first move a small array out of V8's heap, which takes longer than this
+  // loop.
   for (let at = 0; at < key.length; at++) bytes[at] = key.charCodeAt(at)
   return bytes
 }
 
-/** Reads the number at `at`. Numbers beyond 2^53 are not exact, so check input from outside. */
+/**
+ * Reads a big-endian u64 at offset `at`. Values above 2^53 lose precision, so validate untrusted
+ * input.
+ */
 export function readU64(from: Uint8Array, at: number): number {
   return readU32(from, at) * 2 ** 32 + readU32(from, at + 4)
 }
 
+/** Writes `value` as a big-endian u32 at offset `at`. */
 export function writeU32(into: Uint8Array, at: number, value: number): void {
   into[at] = value >>> 24
   into[at + 1] = value >>> 16
@@ -163,19 +178,20 @@ export function writeU32(into: Uint8Array, at: number, value: number): void {
   into[at + 3] = value
 }
 
+/** Reads a big-endian u32 at offset `at`. */
 export function readU32(from: Uint8Array, at: number): number {
   return from[at]! * 2 ** 24 + ((from[at + 1]! << 16) | (from[at + 2]! << 8) | from[at + 3]!)
 }
 
-/** Compares by bytes. Returns a negative number, 0 or a positive number. */
+/** Compares two keys bytewise, and returns a negative number, 0 or a positive number. */
 export function compareKeys(a: Uint8Array, b: Uint8Array): number {
   return Buffer.compare(a, b)
 }
 
-/** Contains every key of a state: keys begin with an ASCII letter. */
+/** The key range that covers the entire state, since every key starts with an ASCII letter. */
 export const STATE_RANGE = { gte: encoder.encode('A'), lt: encoder.encode('{') } as const
 
-/** The first key after all keys that begin with `prefix`. */
+/** Returns the smallest key that sorts after all keys starting with `prefix`. */
 export function prefixEnd(prefix: Uint8Array): Uint8Array {
   let length = prefix.byteLength
   while (length > 0 && prefix[length - 1] === 0xff) length--
@@ -185,29 +201,33 @@ export function prefixEnd(prefix: Uint8Array): Uint8Array {
   return end
 }
 
-/** The range of all keys that begin with these parts. */
+/** Returns the range of all keys that start with the given parts. */
 export function rangeOf(...parts: readonly KeyPart[]): { gte: Uint8Array; lt: Uint8Array } {
   const gte = bytesOfKey(keyOf(...parts))
   return { gte, lt: prefixEnd(gte) }
 }
 
-/** The smallest key after `key`: a listing continues there. */
+/** Returns the smallest key that sorts after `key`, which is where a listing resumes. */
 export function keyAfter(key: Uint8Array): Uint8Array {
   const next = new Uint8Array(key.byteLength + 1)
   next.set(key)
   return next
 }
 
-/** A method of `Buffer`, called on plain arrays: this saves creating a `Buffer` for each key. */
+/**
+ * `Buffer`'s Latin-1 decoder. Calling it directly on plain arrays avoids creating a `Buffer` for
+ * each key.
+ */
 const { latin1Slice } = Buffer.prototype as unknown as {
   latin1Slice(this: Uint8Array, start: number, end: number): string
 }
 
+/** Converts a key from bytes to its string form. The inverse of {@link bytesOfKey}. */
 export function textOfKey(key: Uint8Array): KeyText {
   return latin1Slice.call(key, 0, key.byteLength)
 }
 
-/** For messages: printable characters stay as they are, others are escaped. */
+/** Formats a key for use in messages, escaping unprintable characters. */
 export function showKey(key: KeyText): string {
   return key.replace(
     /[^\x20-\x7e]/g,

@@ -1,8 +1,9 @@
 /**
- * Reads a range of a LevelDB database in pages that have no holes.
+ * Reads a range of a LevelDB database in pages, without silently skipping rows.
  *
- * An iterator skips a table or block that it can't read, and classic-level 3.0.0 reports that only when the iterator runs
- * out. So each page has an iterator of its own that does. See findings/classic-level-limit-hides-errors.sh.
+ * A LevelDB iterator skips any table or block that it can't read, and classic-level 3.0.0 reports
+ * the error only when the iterator is exhausted. Each page therefore uses its own iterator and
+ * reads it to the end. See findings/classic-level-limit-hides-errors.sh.
  */
 import { DpsError } from '../../base/index.js'
 import type { ScrubbedDb } from '../../leveldb/index.js'
@@ -12,27 +13,28 @@ import type { Row } from './view.js'
 
 export type LevelSnapshot = ReturnType<ScrubbedDb['snapshot']>
 
-/** Memory limit of one page. The last row may exceed it. */
+/** Maximum size of one page, in bytes. The last row may exceed it. */
 const PAGE_BYTES = 2 ** 20
 /**
- * The native iterator takes only the low 32 bits of its limit. So with this added, it runs out at the limit, before
- * the JavaScript around it stops asking. That only saves time: a page that has not run out is read again. See
- * findings/classic-level-limit-32-bits.sh.
+ * Added to an iterator's limit so that the limit applies only to the native iterator, which uses
+ * just the low 32 bits. The native iterator is then exhausted before its JavaScript wrapper stops
+ * reading. This is only an optimization, because a page whose iterator was not exhausted is read
+ * again. See findings/classic-level-limit-32-bits.sh.
  */
 const NATIVE_ONLY = 2 ** 32
 
 export interface LevelPage {
   rows: Row[]
-  /** The part of the range that has these rows and no others. */
+  /** The part of the range that contains exactly these rows. */
   stretch: CursorRange
-  /** Undefined at the end of the range. Only then may `rows` be empty. */
+  /** The rest of the range, or undefined at its end. Only at the end may `rows` be empty. */
   rest: CursorRange | undefined
 }
 
 /**
- * Reads the first rows of a range: at most `limit`, fewer if they are large.
+ * Reads the first page of a range: at most `limit` rows, or fewer if they are large.
  *
- * @throws the errors of LevelDB, UNAVAILABLE
+ * @throws LevelDB's own errors, or UNAVAILABLE if rereading the page returns no rows
  */
 export async function readPage(
   db: ScrubbedDb,

@@ -1,4 +1,7 @@
-/** Stores states in LevelDB. Each generation is a database of its own in `<directory>/state-<n>/`. */
+/**
+ * Stores the replicated state in LevelDB. Each generation is a separate database in
+ * `<directory>/state-<n>/`.
+ */
 import { mkdir, readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { DpsError, memoryFor, renamePath } from '../../base/index.js'
@@ -25,19 +28,21 @@ import type {
 import { CORRUPT_STATE_HINT } from './values.js'
 
 const NAME = /^state-(\d{1,15})$/
-/** The folder that {@link LevelStateStore.setAside} fills. */
+/** Name of the directory to which {@link LevelStateStore.setAside} moves a corrupt state. */
 export const DAMAGED_STATE_DIRECTORY = 'state.damaged'
 
 const levelInit = () => ({
-  // Merges the batches of a second or two in memory. Session records profit most.
+  // The write buffer coalesces a second or two of batches in memory, which mostly benefits session
+  // records.
   writeBufferSize: memoryFor('metadataWrites'),
   maxFileSize: 8 * 2 ** 20,
   cacheSize: memoryFor('stateBlocks'),
 })
 
-/** Number of writes handed to LevelDB in one turn of the event loop. They take a few milliseconds. */
+/** Number of writes passed to LevelDB per event loop turn. This many take a few milliseconds. */
 const TURN_WRITES = 4096
 
+/** A {@link StateStore} that keeps each generation in its own LevelDB database. */
 export class LevelStateStore implements StateStore {
   readonly #directory: string
   readonly #openChecked: OpenChecked
@@ -47,6 +52,7 @@ export class LevelStateStore implements StateStore {
     this.#directory = directory
   }
 
+  /** Lists the numbers of the generations on disk, in ascending order. */
   async generations(): Promise<number[]> {
     const names = await readdir(this.#directory).catch((error: NodeJS.ErrnoException) => {
       if (error.code === 'ENOENT') return []
@@ -60,22 +66,29 @@ export class LevelStateStore implements StateStore {
       .sort((a, b) => a - b)
   }
 
+  /** Opens the database of a generation, creating it if it doesn't exist. */
   async open(generation: number, { onDamage }: GenerationOptions = {}): Promise<StateGeneration> {
     const path = this.pathOf(generation)
     await mkdir(path, { recursive: true })
-    // Leftovers only take space, so they must not prevent a start.
+    // Leftovers of deleted databases only waste space, so failing to remove them must not prevent
+    // startup.
     await sweepDeletedLevels(this.#directory).catch(() => {})
     const fail = (error: DpsError) => opened.fail(error)
-    // Nothing else would show that a merge has dropped rows.
+    // Verify compactions, because nothing else would reveal that one has dropped rows.
     const db = await this.#openChecked(path, levelInit(), fail, { checksMerges: true })
     const opened: LevelGeneration = new LevelGeneration(generation, path, db, onDamage)
     return opened
   }
 
+  /** Deletes the database of a generation that is not open. Idempotent. */
   async remove(generation: number): Promise<void> {
     await deleteLevel(this.pathOf(generation))
   }
 
+  /**
+   * Moves a corrupt generation to `state.damaged` for inspection, replacing any that was moved
+   * there before.
+   */
   async setAside(generation: number): Promise<void> {
     const aside = join(this.#directory, DAMAGED_STATE_DIRECTORY)
     await rm(aside, { recursive: true, force: true })
@@ -84,7 +97,7 @@ export class LevelStateStore implements StateStore {
     })
   }
 
-  /** The folder of a generation. */
+  /** Returns the path of a generation's directory. */
   pathOf(generation: number): string {
     return join(this.#directory, `state-${generation}`)
   }
@@ -109,7 +122,7 @@ class LevelGeneration implements StateGeneration {
     this.#onDamage = onDamage
   }
 
-  /** Reports damage. Every later write rejects with this error. */
+  /** Reports corruption. All later writes reject with this error. */
   fail(error: DpsError): void {
     this.#failure ??= error
     this.#onDamage?.(error)
@@ -137,7 +150,7 @@ class LevelGeneration implements StateGeneration {
   #get(key: Uint8Array, snapshot?: LevelSnapshot): Uint8Array | undefined {
     try {
       this.#db.verifySync(key)
-      // Without options, abstract-level takes a shorter way.
+      // abstract-level takes a faster path when no options are passed.
       return snapshot ? this.#db.getSync(key, { snapshot }) : this.#db.getSync(key)
     } catch (error) {
       throw this.#readError(error)
@@ -152,14 +165,15 @@ class LevelGeneration implements StateGeneration {
     if (this.#db.status !== 'open') {
       throw new DpsError('UNAVAILABLE', `${this.#path} is closed`)
     }
-    // Created synchronously: the cursor doesn't see writes that follow this call.
+    // Take the snapshot synchronously, so that the cursor doesn't see writes made after this call.
     const snapshot = shared ?? this.#db.snapshot()
     let rest: CursorRange | undefined = { gte, lt, reverse }
     return {
       next: async (limit) => {
         if (rest === undefined) return []
         try {
-          // Which tables a page needs is known only afterwards, except for those at its start.
+          // Verify before and after reading, because only the tables at the start of a page are
+          // known in advance.
           await this.#db.verify([reverse ? rest.lt : rest.gte])
           const page = await readPage(this.#db, snapshot, rest, Math.max(1, limit))
           await this.#db.verify([page.stretch])
@@ -176,7 +190,7 @@ class LevelGeneration implements StateGeneration {
   async write(writes: readonly StoreWrite[]): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure
     try {
-      // A batch object takes a tenth of the main thread's time that an array of operations would take.
+      // A chained batch uses a tenth of the main-thread time that an array of operations would.
       const batch = this.#db.batch()
       for (const { key, value } of writes) {
         if (value === undefined) batch.del(key)

@@ -2,9 +2,9 @@ import type { KeyText } from './keys.js'
 import type { Getter } from './view.js'
 
 /**
- * Receives the keys that were written, or `all` after another state replaced the current one.
+ * Callback that receives the keys that were written, or `all` if the entire state was replaced.
  *
- * @param state the state after these writes, for synchronous use
+ * @param state the state after these writes. Use it only synchronously
  */
 export type AppliedListener = (keys: readonly KeyText[] | 'all', state: Getter) => void
 
@@ -13,19 +13,26 @@ interface Subscription {
   prefixes: readonly KeyText[] | undefined
 }
 
-/** Tells listeners what was applied. One that has named prefixes costs nothing while other keys are written. */
+/**
+ * Notifies listeners of applied writes. A listener that subscribes to specific prefixes costs
+ * nothing when other keys are written.
+ */
 export class AppliedListeners {
   readonly #all = new Set<Subscription>()
-  /** The prefixes of all listeners, by their first character. */
+  /** The prefixes of all listeners, indexed by their first character. */
   #prefixes = new Map<string, { prefix: KeyText; entry: Subscription }[]>()
 
+  /** Number of registered listeners. */
   get size(): number {
     return this.#all.size
   }
 
   /**
-   * @param prefixes the listener runs only for 'all', or if a key begins with one of them. It gets the other keys too
-   * @returns removes the listener
+   * Registers a listener for applied writes.
+   *
+   * @param prefixes if given, the listener is called only for 'all' or when a written key starts
+   *   with one of these prefixes. It then receives the other written keys too
+   * @returns a function that removes the listener
    */
   add(listener: AppliedListener, prefixes?: readonly KeyText[]): () => void {
     const entry = { listener, prefixes }
@@ -39,6 +46,7 @@ export class AppliedListeners {
     }
   }
 
+  /** Synchronously calls every listener that is interested in the written keys. */
   announce(keys: readonly KeyText[] | 'all', state: Getter): void {
     const concerned = keys === 'all' ? this.#all : this.#concernedBy(keys)
     for (const entry of this.#all) {

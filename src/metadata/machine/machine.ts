@@ -1,4 +1,26 @@
-/** The replicated state machine of one replica. */
+/**
+ * The replicated state machine of one replica. It applies committed log entries, serves reads, and
+ * sends and receives snapshots.
+ *
+ * Each command is applied synchronously, and its writes go to an in-memory overlay, where reads see
+ * them immediately. A background flush writes the overlay to the store in batches. The Raft log
+ * already makes the entries durable, so delaying the flush risks only a longer replay after a
+ * crash, and a key that changes often is written only once. If the overlay exceeds its memory
+ * limit, applying waits for the disk.
+ *
+ * The main invariants are:
+ *
+ * - Every batch atomically includes the mark with the index that it brings the state to, so the
+ *   store always holds the exact state at some log index, and `durableIndex <= appliedIndex`.
+ * - A write leaves the overlay only after the store has it, so a read that merges the two misses
+ *   nothing.
+ * - A received snapshot is written to a new generation and replaces the current one only when it is
+ *   complete.
+ *
+ * The machine is fail-stop. After corruption, a failed write or an unknown command, it applies and
+ * writes nothing more, because skipping an entry would make it diverge from the other replicas. A
+ * command that is merely rejected is not a failure, since every replica rejects it in the same way.
+ */
 
 import {
   type AbortOptions,
@@ -38,7 +60,7 @@ import { StateValue } from './state-value.js'
 import { checkedValue, plainBytes, pooledKey, storeWrite, withChecksum } from './values.js'
 import type { Getter, KeyRange, PageRange, Row, View } from './view.js'
 
-/** See `View.checkFiles`. */
+/** How long a file stays verified for the purposes of `View.checkFiles`. */
 const CHECK_VALID_MS = 10 * 60_000
 
 export interface MachineComponents {
@@ -46,59 +68,81 @@ export interface MachineComponents {
   handlerOf: HandlerLookup
   timers: Timers
   log: Log
-  /** Told about each change of the namespace, and when the state was opened (with this state) or replaced. */
+  /**
+   * The change feed. It receives every namespace change, and is restarted when the state is opened
+   * (in which case it is given the state) or replaced.
+   */
   feed?: { restart(index: number, opened?: Getter): void; add(changes: readonly Change[]): void }
-  /** Called with a complete state from another member. If it throws, this replica keeps its own. */
+  /**
+   * Validates a complete state that was received from another member. If it throws, this replica
+   * keeps its own state.
+   */
   checkReceived?(received: StateGeneration): Promise<void>
-  /** Called when the state needs a higher feature level than before. The machine waits, and stops if it throws. */
+  /**
+   * Called when the state starts to require a higher feature level. The machine waits for it, and
+   * stops if it throws.
+   */
   onLevel?: ((level: number) => Promise<void>) | undefined
-  /** Adds rows to each batch that only this replica has. Their keys must be outside of `STATE_RANGE`. */
+  /**
+   * Adds rows that are local to this replica to each batch. Their keys must be outside
+   * `STATE_RANGE`.
+   */
   journal?: { writesFor(batch: LocalBatch): StoreWrite[] }
 }
 
-/** A batch that is about to be written. */
+/** A batch of writes that is about to be flushed to the store. */
 export interface LocalBatch {
   /** The state before the batch. */
   store: Pick<StateGeneration, 'get'>
-  /** The keys that it writes or removes. */
+  /** The keys that the batch writes or deletes. */
   keys: readonly KeyText[]
-  /** The index of the state before and after it. */
+  /** Log index of the state before the batch. `through` is the index after it. */
   from: number
   through: number
 }
 
 export interface MachineInit {
-  /** The configuration at index 0. */
+  /** The Raft configuration at log index 0. */
   boot: Configuration
   /**
-   * Limit for changes that are applied but not durable. Above it, applying waits for the disk. @default 16
-   * MiB
+   * Maximum memory, in bytes, for changes that are applied but not yet durable. Above it, applying
+   * waits for the disk.
+   *
+   * @default 16 MiB
    */
   overlayBytesMax?: number
-  /** Unwritten changes of this size start a flush at once. @default 4 MiB */
+  /**
+   * Size of unflushed changes, in bytes, that triggers an immediate flush.
+   *
+   * @default 4 MiB
+   */
   flushBytes?: number
   /**
-   * Milliseconds between applying a change and writing it. The log already has the change, so the delay only
-   * makes the replay after a crash longer. In return the log's disk barriers are disturbed less, and a key
-   * that changes several times is written once. @default 1_000
+   * Delay between applying a change and flushing it, in milliseconds. The log already has the
+   * change, so the delay only lengthens the replay after a crash. In return, flushes interfere less
+   * with the log's disk syncs, and a key that changes several times is written only once.
+   *
+   * @default 1_000
    */
   flushDelayMs?: number
 }
 
-// Limits for one turn of the event loop, a few milliseconds each: timers and sockets must not wait longer.
+// Limits on the work per event loop turn. Each amounts to a few milliseconds, so that timers and
+// sockets are not starved.
 const APPLY_TURN_ENTRIES = 256
 const APPLY_TURN_BYTES = 2 ** 16
 const FLUSH_TURN_WRITES = 1024
 const PAGE_ROWS = 1000
 /**
- * Pages read with one cursor. An open cursor keeps replaced records on disk, and each cursor takes some
- * memory until it is collected.
+ * Maximum number of pages read with one cursor. It is a compromise: an open cursor keeps
+ * overwritten records on disk, while each new cursor uses memory until it is garbage collected.
  */
 const CURSOR_PAGES = 32
 
 /**
- * Applies committed entries. Reads see them at once. The disk gets them in batches, and each batch contains
- * the mark with the index that the state has reached, so a crash never separates the two.
+ * Applies committed log entries to the replicated state. Reads see the changes immediately, while
+ * the disk receives them in batches. Each batch includes the mark with the index that the state has
+ * reached, so the data and its index stay consistent after a crash.
  */
 export class MetadataMachine implements StateMachine, View {
   readonly #components: MachineComponents
@@ -106,26 +150,32 @@ export class MetadataMachine implements StateMachine, View {
   readonly #overlay = new Overlay()
   readonly #durableListeners = new Set<() => void>()
   readonly #appliedListeners = new AppliedListeners()
-  /** Callbacks that run at the end of a flush, before the next one may begin. */
+  /** Callbacks to run at the end of a flush, before the next one can start. */
   #atRest: (() => void)[] = []
-  /** Resolvers of the calls that wait for the end of a flush. */
+  /** Resolvers of the calls that are waiting for the current flush to finish. */
   #settled: (() => void)[] = []
   #current: StateGeneration | undefined
-  /** The state's current position. The object is never changed, only replaced, so a flush can keep it. */
+  /** The state's current position. The object is immutable, so a flush can hold on to it. */
   #mark: StateMark
   /** The position of the state on disk. Invariant: durable.index <= mark.index. */
   #durable: StateMark
   #flushing = false
   #cancelFlush: (() => void) | undefined
   #install: GenerationInstall | undefined
-  /** The generation of `#install`, or one that an earlier install has left. Never one that is being adopted. */
+  /**
+   * Number of the generation that `#install` writes to, or that an earlier install left behind. It
+   * is never a generation that is being adopted.
+   */
   #unfinished: number | undefined
-  /** False after an install has filled the disk: the next ones begin without a copy of this state. */
+  /**
+   * Whether a new install starts from a copy of the current state. It becomes false after an
+   * install has filled the disk.
+   */
   #copiesOwnRows = true
-  /** Resolves when no install is being started. */
+  /** Serializes the starting and discarding of installs. */
   readonly #beginning = new SerialQueue()
   #failure: DpsError | undefined
-  /** The level that `onLevel` has got. */
+  /** The highest feature level that has been reported to `onLevel`. */
   #reportedLevel = FIRST_LEVEL
 
   constructor(components: MachineComponents, init: MachineInit) {
@@ -140,10 +190,12 @@ export class MetadataMachine implements StateMachine, View {
     this.#durable = this.#mark
   }
 
+  /** Index of the last applied log entry, as seen by reads. */
   get appliedIndex(): number {
     return this.#mark.index
   }
 
+  /** Index of the last log entry whose changes are on disk. It never exceeds `appliedIndex`. */
   get durableIndex(): number {
     return this.#durable.index
   }
@@ -158,25 +210,39 @@ export class MetadataMachine implements StateMachine, View {
     return this.#failure
   }
 
-  /** True if the disk returned other bytes than were written. The state on disk can't be used any more. */
+  /** True if corruption was detected, which means that the state on disk can no longer be used. */
   get isDamaged(): boolean {
     return this.#failure?.code === 'DATA_LOSS'
   }
 
-  /** Estimated memory of the changes that are not on disk yet. */
+  /** Estimated memory, in bytes, used by changes that are not on disk yet. */
   get overlayBytes(): number {
     return this.#overlay.bytes
   }
 
+  /**
+   * Registers a listener that is called when `durableIndex` advances, and when the machine fails.
+   */
   onDurable(listener: () => void): void {
     this.#durableListeners.add(listener)
   }
 
-  /** @returns removes the listener */
+  /**
+   * Registers a listener for applied writes, optionally limited to keys with the given prefixes.
+   *
+   * @returns a function that removes the listener
+   */
   onApplied(listener: AppliedListener, prefixes?: readonly KeyText[]): () => void {
     return this.#appliedListeners.add(listener, prefixes)
   }
 
+  /**
+   * Opens the given generation of the state and deletes all others, except the newest unfinished
+   * install, whose rows can be reused.
+   *
+   * @throws DATA_LOSS if the state is corrupt
+   * @throws UNIMPLEMENTED if a newer program wrote it
+   */
   async open(generation: number, options: AbortOptions = {}): Promise<void> {
     const { store } = this.#components
     const found = await store.generations(options)
@@ -225,12 +291,18 @@ export class MetadataMachine implements StateMachine, View {
     throw new DpsError('DATA_LOSS', `state ${store.generation} is corrupt: its mark is missing`)
   }
 
+  /**
+   * Returns the current value of a key, including changes that are not on disk yet.
+   *
+   * @throws DATA_LOSS if the record is corrupt
+   */
   get(key: KeyText): StateValue | undefined {
     const write = this.#overlay.get(key)
     if (write !== undefined) return write.value
     const known = this.#overlay.known(key)
     if (known instanceof StateValue) return known
-    // A closed state never says that a key is missing, because that may release a copy.
+    // A closed state must throw instead of reporting a key as missing, because a missing key could
+    // cause a copy of a file to be freed.
     const store = this.#generation()
     if (known === 'nothing') return undefined
     const bytes = pooledKey(key)
@@ -240,23 +312,35 @@ export class MetadataMachine implements StateMachine, View {
     return value
   }
 
+  /**
+   * Verifies the database files that cover the given keys, or all files, unless they were verified
+   * in the last ten minutes.
+   */
   checkFiles(keys?: readonly KeyText[]): Promise<void> {
     const spans = keys?.map((key) => bytesOfKey(key)).map((gte) => ({ gte, lt: keyAfter(gte) }))
     return this.scrub({ validMs: CHECK_VALID_MS, ...(spans && { spans }) })
   }
 
-  /** Reads and verifies the files of the state now. @throws DATA_LOSS, UNAVAILABLE */
+  /**
+   * Reads and verifies the database files of the state now.
+   *
+   * @throws DATA_LOSS if they are corrupt
+   * @throws UNAVAILABLE if they can't be read
+   */
   async scrub(options?: ScrubOptions): Promise<void> {
     await this.#generation().scrub?.(options)
     if (this.isDamaged) throw this.#failure
   }
 
-  /** The size of the state on disk. */
+  /** Returns the size of the state on disk, in bytes. */
   async sizeBytes(): Promise<number> {
     return (await this.#generation().sizeBytes?.()) ?? 0
   }
 
-  /** Damage in any record stops the whole replica, even if a reader finds it. */
+  /**
+   * Verifies the checksum of a stored value and returns the value. Corruption in any record stops
+   * the whole replica, even if it was only found by a read.
+   */
   #open(key: Uint8Array, stored: Uint8Array): Uint8Array {
     try {
       return checkedValue(key, stored)
@@ -265,6 +349,10 @@ export class MetadataMachine implements StateMachine, View {
     }
   }
 
+  /**
+   * Yields the rows of a range in pages, merging the store with the changes that are not on disk
+   * yet. See {@link View.range} for the consistency guarantees.
+   */
   async *range(
     range: KeyRange,
     { signal }: AbortOptions = {},
@@ -273,8 +361,8 @@ export class MetadataMachine implements StateMachine, View {
     const { reverse = false } = range
     while (left > 0) {
       const store = this.#generation()
-      // Both are created in the same turn. A write leaves the overlay only once the store has it, so each
-      // write is in at least one of them.
+      // Create the cursor and read the overlay in the same turn. A write leaves the overlay only
+      // once the store has it, so every write is in at least one of the two.
       const cursor = store.cursor({ gte, lt, reverse })
       const writes = this.#overlay.within({ gte, lt, reverse })
       try {
@@ -291,7 +379,7 @@ export class MetadataMachine implements StateMachine, View {
           else gte = keyAfter(through)
         }
       } catch (error) {
-        // If another state replaced the one that was being read, continue in the new one.
+        // If the state was replaced during the read, continue in the new one.
         if (this.#current === store || this.#current === undefined) throw error
       } finally {
         await cursor.close()
@@ -299,6 +387,10 @@ export class MetadataMachine implements StateMachine, View {
     }
   }
 
+  /**
+   * Reads one page of a range and passes it to `use` synchronously, so that the rows and any `get`
+   * calls in `use` see the same state.
+   */
   async page<T>(
     { gte, lt, limit }: PageRange,
     use: (rows: readonly Row[], next: Uint8Array | undefined) => T,
@@ -313,8 +405,8 @@ export class MetadataMachine implements StateMachine, View {
       try {
         for (;;) {
           const fetched = await cursor.next(limit)
-          // If a flush has ended since, its writes are no longer in the overlay, and the cursor doesn't see
-          // them either: read the page again.
+          // If a flush has finished in the meantime, its writes are neither in the overlay nor
+          // visible to the cursor, so read the page again.
           if (this.#durable !== durable || this.#current !== store) break
           for (const [key, value] of fetched) {
             stored.push([plainBytes(key), this.#open(key, value)])
@@ -322,7 +414,7 @@ export class MetadataMachine implements StateMachine, View {
           const isLast = fetched.length === 0
           if (!isLast && stored.length < limit) continue
           const through = isLast ? lt : keyAfter(stored.at(-1)![0])
-          // Reads the overlay as it is now, so that all rows are of this moment.
+          // Read the overlay only now, so that all rows reflect this moment.
           const writes = this.#overlay.within({ gte, lt: through })
           const rows = mergeRows(stored, writes, false)
           rows.push(...mergeRows([], writes, false))
@@ -338,6 +430,14 @@ export class MetadataMachine implements StateMachine, View {
     }
   }
 
+  /**
+   * Applies consecutive log entries in order, yielding to the event loop regularly. It resolves
+   * when reads see the changes, which may be before they are durable. Any error stops the machine
+   * permanently.
+   *
+   * @returns the encoded outcome of each command, and undefined for each entry that is not a
+   *   command
+   */
   async apply(entries: readonly Entry[]): Promise<(Uint8Array | undefined)[]> {
     const results: (Uint8Array | undefined)[] = []
     const keys: KeyText[] = []
@@ -368,7 +468,7 @@ export class MetadataMachine implements StateMachine, View {
     this.#announce(keys)
     this.#scheduleFlush()
     if (entries.length > 0 && this.#isInstallNeedless) {
-      // After a failure, the next start finds the generation again.
+      // Ignore a failure, because the next startup finds the leftover generation again.
       void this.#beginning
         .run(async () => (this.#isInstallNeedless ? this.#discardInstall() : undefined))
         .catch(() => {})
@@ -376,7 +476,11 @@ export class MetadataMachine implements StateMachine, View {
     return results
   }
 
-  /** Only for a replica that applies entries: it needs no state that it has reached, or that nobody sends any more. */
+  /**
+   * True if there is an unfinished install that is no longer needed, because the replica has
+   * already reached its index or nobody is sending it any more. This is meaningful only while the
+   * replica is applying entries.
+   */
   get #isInstallNeedless(): boolean {
     return this.#unfinished !== undefined && (this.#install?.meta.index ?? 0) <= this.#mark.index
   }
@@ -431,7 +535,10 @@ export class MetadataMachine implements StateMachine, View {
     this.#appliedListeners.announce(keys, this)
   }
 
-  /** Stops the machine: it no longer applies or writes. What it has applied stays readable. */
+  /**
+   * Stops the machine, so that it no longer applies entries or writes to disk. What it has already
+   * applied stays readable.
+   */
   #fail(error: unknown): DpsError {
     if (this.#failure === undefined) {
       this.#failure = toDpsError(error)
@@ -457,7 +564,7 @@ export class MetadataMachine implements StateMachine, View {
     }
   }
 
-  /** Resolves at the end of the running flush, or starts one and waits for it. */
+  /** Waits for the flush that is in progress, or starts one and waits for it. */
   async #flushOnce(): Promise<void> {
     if (this.#flushing) return new Promise((resolve) => this.#settled.push(resolve))
     if (this.#failure !== undefined || this.#mark.index === this.#durable.index) return
@@ -496,11 +603,15 @@ export class MetadataMachine implements StateMachine, View {
     return batch
   }
 
+  /**
+   * Returns a consistent snapshot of the state on disk, first flushing everything that has been
+   * applied so far. The caller must close it.
+   */
   async snapshot({ signal }: AbortOptions = {}): Promise<StoredSnapshot> {
     const wanted = this.#mark.index
     const open = (key: Uint8Array, stored: Uint8Array) => this.#open(key, stored)
     let snapshot: StoredSnapshot | undefined
-    // Only between flushes does the store hold exactly the state of its mark.
+    // The store is guaranteed to match the durable mark only between flushes.
     const take = () => {
       if (snapshot !== undefined || this.#failure !== undefined) return
       if (this.#durable.index < wanted) this.#atRest.push(take)
@@ -520,8 +631,9 @@ export class MetadataMachine implements StateMachine, View {
   }
 
   /**
-   * Starts installs one after the other, because they share one generation. After an abort of the signal, the preparation
-   * continues for the next call: it reads all rows that this replica has.
+   * Starts receiving a snapshot, or resumes the install of the same snapshot. Calls are serialized
+   * because all installs share one generation. If the signal aborts, the preparation continues in
+   * the background for the next call, because it has to read all of this replica's rows.
    */
   install(meta: SnapshotMeta, { signal }: AbortOptions = {}): Promise<StateInstall> {
     return raceSignal(
@@ -545,7 +657,8 @@ export class MetadataMachine implements StateMachine, View {
     try {
       opened = await this.#openGeneration(generation, {})
       const summary = await prepareInstall(opened, own, () => this.#generation())
-      // Does nothing after the install was adopted or replaced: a slower transfer may still call this.
+      // This does nothing once the install has been adopted or replaced, because a slower transfer
+      // may still call it.
       const onAbort = async (cause?: unknown) =>
         this.#install === install ? this.#discardInstall(cause) : undefined
       const install = new GenerationInstall(opened, { meta, summary, onAbort, check })
@@ -553,9 +666,11 @@ export class MetadataMachine implements StateMachine, View {
       return install
     } catch (error) {
       await opened?.close()
-      // A stop keeps the rows. After other failures they are damaged, or a full disk needs their space.
+      // Keep the rows on shutdown. After any other failure, they are corrupt or a full disk needs
+      // their space.
       if (this.#current !== undefined) await this.#discardInstall(error)
-      // At once, because a full disk may also make the replica open again, with a new machine.
+      // Retry right away, because a full disk may also cause the replica to be reopened with a new
+      // machine.
       if (own !== undefined && !this.#copiesOwnRows) return this.#beginInstall(meta)
       throw error
     }
@@ -572,6 +687,10 @@ export class MetadataMachine implements StateMachine, View {
     if (generation !== undefined) await this.#components.store.remove(generation)
   }
 
+  /**
+   * Replaces the current state with a finished install, notifies the listeners, and deletes the
+   * previous generation.
+   */
   async adopt(install: StateInstall): Promise<void> {
     assert(install === this.#install, 'only the begun install is adopted')
     const { mark, store } = this.#install
@@ -601,7 +720,7 @@ export class MetadataMachine implements StateMachine, View {
     await this.#components.store.remove(old.generation)
   }
 
-  /** Writes the applied changes to disk first, unless the machine has failed. */
+  /** Closes the state, first flushing all applied changes unless the machine has failed. */
   async close(): Promise<void> {
     const current = this.#current
     if (current === undefined) return
@@ -623,7 +742,8 @@ export class MetadataMachine implements StateMachine, View {
 }
 
 /**
- * Decodes an entry. Every replica refuses a malformed one in the same way, so it need not stop them.
+ * Decodes a log entry, or returns a `refused` outcome if it is malformed. Every replica rejects a
+ * malformed entry in the same way, so it doesn't have to stop them.
  */
 function unlessMalformed(data: Uint8Array): ReturnType<typeof decodeEntry> | Outcome {
   try {

@@ -6,12 +6,17 @@ import { bytesOfKey, keyOf, PREFIX } from './keys.js'
 
 export const MARK_KEY: Uint8Array = bytesOfKey(keyOf(PREFIX.meta, 'state'))
 
-/** The mark of a state before its first entry. */
+/** Returns the mark of an empty state, before its first log entry. */
 export function bootMark(configuration: Configuration): StateMark {
   return { level: FIRST_LEVEL, index: 0, term: 0, timeMs: 0, configuration }
 }
 
-/** @throws UNIMPLEMENTED if a newer program or a development build from before format 1 wrote the state */
+/**
+ * Checks that this program can read a state with the given mark.
+ *
+ * @throws UNIMPLEMENTED if the state was written by a newer program, or by a development build from
+ *   before format 1
+ */
 export function checkLevel({ level }: StateMark): void {
   if (level < FIRST_LEVEL) {
     throw new DpsError('UNIMPLEMENTED', 'a development build from before format 1 wrote this state')
@@ -19,6 +24,10 @@ export function checkLevel({ level }: StateMark): void {
   checkKnownLevel(level)
 }
 
+/**
+ * Returns a copy of a mark that is advanced to the given index, term and time, optionally with a
+ * changed configuration.
+ */
 export function markAt(
   { level, configuration, unconfirmedMs = 0 }: StateMark,
   index: number,
@@ -31,11 +40,12 @@ export function markAt(
 }
 
 /**
- * The clocks of leaders differ, but the state's time doesn't go back. So it stands still while it waits for a
- * correction, and a date from this time is only an estimate.
+ * Returns the time at which a command is applied. The clocks of different leaders disagree, but the
+ * state's time never goes backwards. If it is ahead, it stands still until it is corrected, and
+ * timestamps from that period are marked as estimates.
  *
- * @param leaders the time that the leader has written beside the command
- * @param stateMs the time of the command before it. 0 for a correction
+ * @param leaders the timestamp that the leader attached to the command
+ * @param stateMs the time of the previous command, or 0 if this command is a time correction
  */
 export function timeOfCommand(
   leaders: { timeMs: number; isTimeEstimated?: boolean | undefined },

@@ -5,63 +5,79 @@ import { bytesOfKey, type KeyText, textOfKey } from './keys.js'
 import type { StateValue } from './state-value.js'
 import type { KeyRange, Row } from './view.js'
 
-/** Estimated memory of a write besides its bytes. */
+/** Estimated memory overhead of a write, in bytes, in addition to its key and value. */
 const WRITE_OVERHEAD_BYTES = 160
 
-/** What the store has at a key. */
+/** The store's value for a key, or `nothing` if the key doesn't exist. */
 type Stored = StateValue | 'nothing'
 
 /**
- * Changes that are applied but not durable, in two layers. The lower layer is being written to disk. The
- * upper layer collects the changes that follow. Below both is a cache of records that are on disk, because
- * commands read the same records again and again. It also knows keys that the store lacks: most settings have
- * no record.
+ * Holds the changes that are applied but not yet durable, in two layers. The lower layer is being
+ * flushed to disk, while the upper layer collects newer changes.
+ *
+ * Below both is a cache of records that are on disk, because commands read the same records
+ * repeatedly. It also caches missing keys, because most settings have no record.
  */
 export class Overlay {
   #upper = new Map<KeyText, RowWrite>()
   #lower = new Map<KeyText, RowWrite>()
   #upperBytes = 0
   #lowerBytes = 0
-  /** The writes of the last flush. Workers read its new records a moment later, and most are never read again. */
+  /**
+   * The writes of the last flush. They are kept for one flush only, because workers read new
+   * records shortly afterwards and most are never read again.
+   */
   #flushed = new Map<KeyText, RowWrite>()
-  /** Invariant: a cached value equals the value in the store, or a layer above hides it. */
+  /**
+   * Cache of values in the store. Invariant: a cached value either equals the stored value or is
+   * hidden by one of the layers.
+   */
   readonly #known = new LRUCache<KeyText, Stored>({
     maxSize: memoryFor('stateRecords'),
     sizeCalculation: (value, key) =>
       bytesOf({ key, value: value === 'nothing' ? undefined : value }),
   })
 
-  /** Estimated memory of both layers. */
+  /** Estimated memory used by both layers, in bytes. */
   get bytes(): number {
     return this.#upperBytes + this.#lowerBytes
   }
 
-  /** Estimated memory of the upper layer, which no flush has taken yet. */
+  /** Estimated memory, in bytes, used by the upper layer, which no flush has taken yet. */
   get waitingBytes(): number {
     return this.#upperBytes
   }
 
-  /** @returns undefined if neither layer has the key. The store may have it */
+  /**
+   * Returns the pending write for a key, or undefined if neither layer has one. The key may still
+   * exist in the store.
+   */
   get(key: KeyText): RowWrite | undefined {
     return this.#upper.get(key) ?? this.#lower.get(key)
   }
 
-  /** The cached value of a key that is in neither layer. @returns undefined if the store must be read */
+  /**
+   * Returns the cached value of a key that is in neither layer, or undefined if the store has to be
+   * read.
+   */
   known(key: KeyText): Stored | undefined {
     const write = this.#flushed.get(key)
     return write?.fresh ? write.value : this.#known.get(key)
   }
 
-  /** Caches the store's value of a key that is in neither layer. */
+  /** Caches the stored value of a key that is in neither layer. */
   learn(key: KeyText, value: Stored): void {
     this.#known.set(key, value)
   }
 
+  /**
+   * Adds the writes of a log entry to the upper layer, replacing earlier writes to the same keys.
+   */
   add(writes: ReadonlyMap<KeyText, RowWrite>): void {
     for (const [key, write] of writes) {
       const known = this.#upper.get(key)
       if (known !== undefined) this.#upperBytes -= bytesOf(known)
-      // If the key was created and removed between two flushes, the store needs no write.
+      // A key that is created and deleted between two flushes never needs to reach the store.
       if (write.value === undefined && known?.fresh) {
         this.#upper.delete(key)
         continue
@@ -73,7 +89,11 @@ export class Overlay {
     }
   }
 
-  /** Makes the upper layer the lower one. @returns the writes of that layer, for the store */
+  /**
+   * Starts a flush by turning the upper layer into the lower one.
+   *
+   * @returns the writes to pass to the store
+   */
   take(): Iterable<RowWrite> {
     this.#lower = this.#upper
     this.#lowerBytes = this.#upperBytes
@@ -82,10 +102,11 @@ export class Overlay {
     return this.#lower.values()
   }
 
-  /** Called when the store has written the lower layer. */
+  /** Completes a flush by dropping the lower layer. Call this once the store has written it. */
   written(): void {
     for (const { key, value, fresh } of this.#lower.values()) {
-      // A record that has changed will probably change again. Plain bytes are seldom read.
+      // Cache updated records, because they will probably change again. Plain byte values are
+      // rarely read.
       if (value?.isRecord && !fresh) this.learn(key, value)
       else this.#known.delete(key)
     }
@@ -94,7 +115,7 @@ export class Overlay {
     this.#lowerBytes = 0
   }
 
-  /** Called when another store replaces the one below. */
+  /** Discards both layers and the cache. Call this when the underlying store is replaced. */
   clear(): void {
     this.#upper = new Map()
     this.#upperBytes = 0
@@ -104,7 +125,9 @@ export class Overlay {
     this.#known.clear()
   }
 
-  /** The writes in a range, in the order of their keys, or reversed. */
+  /**
+   * Returns the pending writes in a range, in ascending key order, or descending with `reverse`.
+   */
   within({ gte, lt, reverse = false }: Omit<KeyRange, 'limit'>): [string, RowWrite][] {
     const from = textOfKey(gte)
     const to = textOfKey(lt)
@@ -122,10 +145,11 @@ function bytesOf({ key, value }: Pick<RowWrite, 'key' | 'value'>): number {
 }
 
 /**
- * Merges rows of a store with the writes of an overlay. Both must be of the same moment and in the order of
- * the range. Removes from the front of `writes` those that the returned rows cover.
+ * Merges rows from the store with pending writes from the overlay. Both must reflect the same
+ * moment and be sorted in the direction of the range. The writes that were merged are removed from
+ * the front of `writes`.
  *
- * @param rows the next rows of the store; empty at its end
+ * @param rows the next rows from the store, or an empty array at the end of the range
  */
 export function mergeRows(
   rows: readonly Row[],

@@ -1,6 +1,6 @@
 /**
- * The records that one command reads and changes. Each record is decoded once, and all changes are written
- * together at the end. Pure.
+ * Tracks the records that one command reads and changes. Each record is decoded only once, and all
+ * changes are written together at the end. The code is pure.
  */
 
 import type { Draft } from './draft.js'
@@ -9,7 +9,7 @@ import type { RecordCodec } from './state-codec.js'
 
 const NOTHING = new Uint8Array(0)
 
-/** A record: whether the state had it, and its current value in this draft. */
+/** A record in a draft, with its current value and whether it existed in the state. */
 export interface Slot<T> {
   readonly key: KeyText
   readonly codec: RecordCodec<T>
@@ -18,19 +18,29 @@ export interface Slot<T> {
   changed: boolean
 }
 
+/**
+ * Caches decoded records for one command and buffers their changes until {@link save} is called.
+ */
 export class RecordDraft {
   readonly #view: Draft
   readonly #slots = new Map<KeyText, Slot<unknown>>()
-  /** Keys without a value, and whether each one is set. */
+  /** Keys that have no value, each with whether it should be present. */
   readonly #flags = new Map<KeyText, boolean>()
-  /** Callbacks that undo the current step, to be called in reverse order. Undefined outside a step. */
+  /**
+   * Callbacks that roll back the current step when called in reverse order. It is undefined outside
+   * a step.
+   */
   #undo: (() => void)[] | undefined
 
   constructor(view: Draft) {
     this.#view = view
   }
 
-  /** @param absent the value to use if the state has no record */
+  /**
+   * Returns the slot for a key, loading and decoding its record on first access.
+   *
+   * @param absent the value to use if the state has no such record
+   */
   slot<T>(key: KeyText, codec: RecordCodec<T>, absent?: T): Slot<T> {
     const known = this.#slots.get(key) as Slot<T> | undefined
     if (known !== undefined) return known
@@ -39,7 +49,10 @@ export class RecordDraft {
     return this.#add({ key, codec, wasThere: value !== undefined, now, changed: false })
   }
 
-  /** Like `slot`, for a key that certainly doesn't exist in the state. This saves looking it up. */
+  /**
+   * Returns the slot for a key that is known not to exist in the state. Unlike `slot`, it skips the
+   * lookup.
+   */
   newSlot<T>(key: KeyText, codec: RecordCodec<T>): Slot<T> {
     const known = this.#slots.get(key) as Slot<T> | undefined
     return known ?? this.#add({ key, codec, wasThere: false, now: undefined, changed: false })
@@ -50,6 +63,7 @@ export class RecordDraft {
     return slot
   }
 
+  /** Sets the record in a slot, or deletes it if `value` is undefined. */
   set<T>(slot: Slot<T>, value: T | undefined): void {
     const { now, changed } = slot
     this.#undo?.push(() => Object.assign(slot, { now, changed }))
@@ -57,7 +71,10 @@ export class RecordDraft {
     slot.changed = true
   }
 
-  /** Sets or removes a key without a value. It is written even if nothing changes, which notifies listeners. */
+  /**
+   * Sets or deletes a key that has no value. It is written even if nothing changes, so that
+   * listeners are notified.
+   */
   flag(key: KeyText, present: boolean): void {
     const before = this.#flags.get(key)
     this.#undo?.push(() => {
@@ -67,7 +84,7 @@ export class RecordDraft {
     this.#flags.set(key, present)
   }
 
-  /** Runs one of several steps. If it throws, its changes are undone. */
+  /** Runs one step of a command, and rolls back that step's changes if it throws. */
   step<T>(work: () => T): T {
     const undo: (() => void)[] = []
     this.#undo = undo

@@ -1,4 +1,7 @@
-/** The record that a cluster has lost changes, because it was restored from a backup, recovered or rebuilt. Pure. */
+/**
+ * The rollback record, which notes that a cluster has lost changes because it was restored from a
+ * backup, recovered or rebuilt. All functions are pure.
+ */
 
 import * as wire from '../../wire/state/messages.js'
 import type { SetBack } from '../../wire/state/types.js'
@@ -12,11 +15,15 @@ const KEY = keyOf(PREFIX.meta, 'set-back')
 
 const SET_BACKS = recordCodec('a set-back', wire.SetBack)
 
-/** Its fields are 0 and empty if the cluster was never set back. */
+/**
+ * Returns the cluster's latest rollback. All its fields are 0 or empty if the cluster has never
+ * been rolled back.
+ */
 export function latestSetBack(state: Getter): SetBack {
   return state.get(KEY)?.record(SET_BACKS) ?? { generation: 0, id: '', index: 0 }
 }
 
+/** Stores a rollback as the cluster's latest one, replacing the previous record. */
 export function putSetBack(draft: Pick<Draft, 'putRecord'>, setBack: SetBack): void {
   draft.putRecord(KEY, setBack, SET_BACKS)
 }

@@ -1,12 +1,14 @@
 /**
- * A state as a stream of pieces. Each piece has at most 1 MiB and a checksum of its own:
+ * The snapshot format, which represents a state as a stream of pieces. Each piece is at most 1 MiB
+ * and has its own checksum:
  *
  *   u32 CRC-32C of the rest | u8 kind | u32 number | payload
  *
- * Piece 0 is the head (a `SnapshotHead`). Then come the records in the order of their keys (u32 key length,
- * u32 value length, key, value), with as many in each piece as fit. The last piece is the tail (a
- * `SnapshotTail`) with the chained hash of all pieces before it. Equal states give equal pieces on every
- * replica. A record with an empty key stands for a range of rows that the receiver has, see `held-ranges.ts`.
+ * Piece 0 is the head (a `SnapshotHead`). It is followed by the records in key order (u32 key
+ * length, u32 value length, key, value), with as many per piece as fit. The last piece is the tail
+ * (a `SnapshotTail`), which contains the chained hash of all earlier pieces. Equal states produce
+ * identical pieces on every replica. A record with an empty key is a placeholder for a range of
+ * rows that the receiver already has; see `held-ranges.ts`.
  */
 import { createHash } from 'node:crypto'
 import { crc32c, DpsError } from '../../base/index.js'
@@ -17,7 +19,10 @@ import type { Row } from './view.js'
 export const PIECE_BYTES_MAX = 2 ** 20
 const HEAD_BYTES = 9
 export const RECORD_HEAD_BYTES = 8
-/** Ranges that one piece may keep. The sender has to read them, and an interruption must not undo much of that. */
+/**
+ * Maximum number of skipped ranges in one piece. The sender has to read each range to hash it, and
+ * an interruption must not waste much of that work.
+ */
 const KEPT_RANGES_MAX = 256
 
 export const PIECE_KINDS = ['head', 'records', 'tail'] as const
@@ -31,11 +36,12 @@ export interface Piece {
 
 export const START_DIGEST: Uint8Array = new Uint8Array(32)
 
-/** The hash of the stream after one more piece. */
+/** Extends the chained hash of a snapshot stream by one piece. */
 export function chainDigest(before: Uint8Array, piece: Uint8Array): Uint8Array {
   return createHash('sha256').update(before).update(piece).digest()
 }
 
+/** Encodes a snapshot piece, prefixing its payload with the checksum, kind and number. */
 export function encodePiece({ kind, number, payload }: Piece): Uint8Array {
   const piece = new Uint8Array(HEAD_BYTES + payload.byteLength)
   piece.set(payload, HEAD_BYTES)
@@ -49,7 +55,11 @@ function sealPiece(piece: Uint8Array, kind: PieceKind, number: number): Uint8Arr
   return piece
 }
 
-/** @throws DATA_LOSS if the piece is damaged */
+/**
+ * Verifies and decodes a snapshot piece. The payload is a view of `piece`.
+ *
+ * @throws DATA_LOSS if the piece is corrupt
+ */
 export function decodePiece(piece: Uint8Array): Piece {
   if (piece.byteLength < HEAD_BYTES || piece.byteLength > PIECE_BYTES_MAX) {
     throw broken(`a piece of ${piece.byteLength} bytes`)
@@ -60,18 +70,23 @@ export function decodePiece(piece: Uint8Array): Piece {
   return { kind, number: readU32(piece, 5), payload: piece.subarray(HEAD_BYTES) }
 }
 
-/** Collects records until the next one doesn't fit into the piece. */
+/** Packs records into a snapshot piece until the next one no longer fits. */
 export class PiecePacker {
   #bytes = new Uint8Array(PIECE_BYTES_MAX)
   #at = HEAD_BYTES
   #keptRanges = 0
   records = 0
 
+  /** True if the current piece has no records yet. */
   get isEmpty(): boolean {
     return this.records === 0
   }
 
-  /** @returns false if the record doesn't fit: call `seal` first */
+  /**
+   * Adds a record to the current piece.
+   *
+   * @returns false if the record doesn't fit, in which case call `seal` and add it again
+   */
   add(row: Row): boolean {
     if (this.#at + sizeOf(row) > PIECE_BYTES_MAX) return false
     if (row[0].byteLength === 0 && ++this.#keptRanges > KEPT_RANGES_MAX) return false
@@ -80,7 +95,7 @@ export class PiecePacker {
     return true
   }
 
-  /** Returns the piece and empties the packer. */
+  /** Finishes and returns the current piece, and resets the packer. */
   seal(number: number): Uint8Array {
     const piece = sealPiece(this.#bytes.subarray(0, this.#at), 'records', number)
     this.#bytes = new Uint8Array(PIECE_BYTES_MAX)
@@ -95,7 +110,7 @@ function sizeOf([key, value]: Row): number {
   return RECORD_HEAD_BYTES + key.byteLength + value.byteLength
 }
 
-/** @returns the position after the record */
+/** Writes a record at offset `at`, and returns the offset after it. */
 function writeRecord(into: Uint8Array, at: number, [key, value]: Row): number {
   writeU32(into, at, key.byteLength)
   writeU32(into, at + 4, value.byteLength)
@@ -104,7 +119,7 @@ function writeRecord(into: Uint8Array, at: number, [key, value]: Row): number {
   return at + RECORD_HEAD_BYTES + key.byteLength + value.byteLength
 }
 
-/** The opposite of {@link recordsOf}. */
+/** Encodes rows in the record layout of a piece. The inverse of {@link recordsOf}. */
 export function encodeRecords(rows: readonly Row[]): Uint8Array {
   const bytes = new Uint8Array(rows.reduce((sum, row) => sum + sizeOf(row), 0))
   let at = 0
@@ -112,7 +127,11 @@ export function encodeRecords(rows: readonly Row[]): Uint8Array {
   return bytes
 }
 
-/** The rows are views of the payload. @throws DATA_LOSS */
+/**
+ * Yields the rows in the payload of a piece. They are views of the payload, not copies.
+ *
+ * @throws DATA_LOSS if a record is truncated or too large
+ */
 export function* recordsOf(payload: Uint8Array): Generator<Row> {
   let at = 0
   while (at < payload.byteLength) {
@@ -129,6 +148,7 @@ export function* recordsOf(payload: Uint8Array): Generator<Row> {
   }
 }
 
+/** Returns the DATA_LOSS error for a corrupt or inconsistent snapshot. */
 export function broken(what: string): DpsError {
   return new DpsError('DATA_LOSS', `snapshot: ${what}`)
 }

@@ -9,7 +9,10 @@ import type { Row } from './view.js'
 
 const PAGE_ROWS = 4096
 
-/** The start of a piece. An interrupted transfer can continue there instead of at the first piece. */
+/**
+ * The point at which a piece starts. It lets an interrupted transfer resume there instead of at the
+ * first piece.
+ */
 interface Start {
   /** The first key that may be in the piece. */
   key: Uint8Array
@@ -20,22 +23,33 @@ interface Start {
 
 interface Part {
   records: AsyncIterable<Row> | Iterable<Row>
-  /** Set if the only record stands for a range that begins at this key. */
+  /**
+   * Set if this part is a placeholder for a range that the receiver already has. It is the first
+   * key of that range.
+   */
   keptFrom?: Uint8Array
 }
 
 /**
- * The state at one moment, read from disk while it is sent. Several transfers may read it at the same time.
+ * A point-in-time snapshot of the state, which is read from disk as it is sent. Several transfers
+ * may read it concurrently.
  */
 export class StoredSnapshot implements StateSnapshot {
   readonly meta: SnapshotMeta
   readonly #mark: StateMark
   readonly #store: StoreSnapshot
   readonly #open: (key: Uint8Array, stored: Uint8Array) => Uint8Array
-  /** The pieces for the last summary. Piece n is at index n - 1. The list grows as pieces are made. */
+  /**
+   * Where each piece starts, for the most recent summary. Piece n is at index n - 1, and the list
+   * grows as pieces are generated.
+   */
   #cut: { summary: Uint8Array; starts: Start[] } | undefined
 
-  /** @param open checks a stored value and returns its content */
+  /**
+   * Wraps a snapshot of the store whose position is `mark`.
+   *
+   * @param open verifies the checksum of a stored value and returns the value without it
+   */
   constructor(
     mark: StateMark,
     store: StoreSnapshot,
@@ -48,6 +62,12 @@ export class StoredSnapshot implements StateSnapshot {
     this.#store = store
   }
 
+  /**
+   * Yields the encoded pieces of the snapshot, starting at piece `from`. The same summary always
+   * gives the same pieces, so an interrupted transfer can resume.
+   *
+   * @param summary the receiver's summary. Ranges that it already has are replaced by placeholders
+   */
   async *chunks(
     from = 0,
     summary: Uint8Array = new Uint8Array(0),
@@ -90,12 +110,15 @@ export class StoredSnapshot implements StateSnapshot {
     }
   }
 
-  /** The records from this key on. Each part is a range that the receiver has, or the rows of another one. */
+  /**
+   * Yields the records from `key` onwards, in parts. Each part is either a placeholder for a range
+   * that the receiver has, or the rows of a range that it needs.
+   */
   async *#parts(key: Uint8Array, held: readonly HeldRange[]): AsyncGenerator<Part> {
     let gte = key
     for (const range of held) {
       if (compareKeys(range.lt, gte) <= 0) continue
-      // A piece begins inside of a range only if the range differs.
+      // A piece can start in the middle of a range only if that range differs from the receiver's.
       const isKept = compareKeys(range.gte, gte) === 0 && (await this.#hasSame(range))
       if (isKept) yield { records: [keptRecord(range)], keptFrom: gte }
       else yield { records: this.rows({ gte, lt: range.lt }) }
@@ -110,13 +133,14 @@ export class StoredSnapshot implements StateSnapshot {
     return compareKeys(own.finish(), digest) === 0
   }
 
+  /** Returns the value that a key has in this snapshot, after verifying its checksum. */
   get(key: KeyText): Uint8Array | undefined {
     const bytes = bytesOfKey(key)
     const stored = this.#store.get(bytes)
     return stored && this.#open(bytes, stored)
   }
 
-  /** The rows of a range in the order of their keys, without the mark. */
+  /** Yields the rows of a range in key order, excluding the mark. */
   async *rows(range: CursorRange): AsyncGenerator<Row, void, undefined> {
     const cursor = this.#store.cursor(range)
     try {
@@ -133,6 +157,7 @@ export class StoredSnapshot implements StateSnapshot {
     }
   }
 
+  /** Releases the underlying store snapshot. Reads may fail afterwards. */
   close(): Promise<void> {
     return this.#store.close()
   }

@@ -1,4 +1,4 @@
-/** Writes a new state directly to its store, without a log of commands. */
+/** Builds a new state by writing directly to its store, bypassing the command log. */
 
 import { Draft } from './draft.js'
 import { bytesOfKey, type KeyText } from './keys.js'
@@ -7,21 +7,30 @@ import { StateValue } from './state-value.js'
 import { checkedValue, plainBytes, storeWrite } from './values.js'
 import type { Getter } from './view.js'
 
+/** Writes records directly to a state generation, one batch at a time, and reads them back. */
 export class StateBuilder implements Getter {
   readonly #store: StateGeneration
 
-  /** @param store nobody else may write to it */
+  /**
+   * Creates a builder for a state generation.
+   *
+   * @param store the generation to write to. Nothing else may write to it
+   */
   constructor(store: StateGeneration) {
     this.#store = store
   }
 
+  /** Returns the value of a key as written by earlier batches, after verifying its checksum. */
   get(key: KeyText): StateValue | undefined {
     const bytes = bytesOfKey(key)
     const stored = this.#store.get(bytes)
     return stored && StateValue.ofBytes(checkedValue(bytes, plainBytes(stored)))
   }
 
-  /** Writes what `change` puts into the draft. */
+  /**
+   * Calls `change` with a new draft, writes the draft to the store as one batch, and returns the
+   * callback's result.
+   */
   async write<T>(change: (draft: Draft) => T): Promise<T> {
     const draft = new Draft(this)
     const result = change(draft)

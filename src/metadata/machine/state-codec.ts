@@ -1,8 +1,10 @@
 /**
- * Encodes and decodes the messages of `protos/dps/state/v1/`, which are all records and commands of the replicated state.
+ * Encodes and decodes the messages in `protos/dps/state/v1/`, which define all records and commands
+ * of the replicated state.
  *
- * The reader and writer of protons accept values that they can't give back unchanged. Replicas hold a record either as
- * an object or as bytes, so such a value would make them diverge. The subclasses here refuse or correct these values.
+ * The reader and writer of the protons library accept values that don't survive a round trip. A
+ * replica may hold a record either as an object or as bytes, so such a value would make replicas
+ * diverge. The subclasses here reject or normalize these values.
  */
 import { type Reader, reader, type Writer, writer } from 'protons-runtime'
 import { DpsError, decodeMessage, decodeStored } from '../../base/index.js'
@@ -19,13 +21,16 @@ function exact(value: number, min: number): number {
   throw new DpsError('INVALID_ARGUMENT', `${value} is out of range`)
 }
 
-/** Fields of bytes are views of the input. */
+/** A strict protobuf reader that returns `bytes` fields as views of the input. */
 class ViewingReader extends ProtonsReader {
   override string(): string {
     return UTF8.decode(super.bytes())
   }
 
-  /** proto3 has no groups. protons skips them by recursion, so the outcome would depend on the stack of each replica. */
+  /**
+   * Skips an unknown field, but rejects groups, which proto3 doesn't have. protons skips them
+   * recursively, so the outcome would depend on each replica's stack size.
+   */
   override skipType(wireType: number): void {
     if (wireType === START_GROUP) throw new DpsError('INVALID_ARGUMENT', 'it contains a group')
     super.skipType(wireType)
@@ -40,7 +45,10 @@ class ViewingReader extends ProtonsReader {
   }
 }
 
-/** Fields of bytes are copies, so that a small record doesn't keep a large input in memory. */
+/**
+ * A strict protobuf reader that copies `bytes` fields, so that a small record doesn't keep a large
+ * input in memory.
+ */
 class CopyingReader extends ViewingReader {
   override bytes(): Uint8Array<ArrayBuffer> {
     return new Uint8Array(super.bytes())
@@ -48,7 +56,10 @@ class CopyingReader extends ViewingReader {
 }
 
 class StateWriter extends ProtonsWriter {
-  /** protons would write half of a surrogate pair as invalid UTF-8. */
+  /**
+   * Writes a string with lone surrogates replaced, because protons would write them as invalid
+   * UTF-8.
+   */
   override string(value: string): this {
     return super.string((value as string & { toWellFormed(): string }).toWellFormed())
   }
@@ -61,19 +72,27 @@ class StateWriter extends ProtonsWriter {
     return super.sint64Number(exact(value, Number.MIN_SAFE_INTEGER))
   }
 
-  /** protons-runtime 7.1.2 changes some negative values: see `findings/protons-negative-64-bit.sh`. */
+  /**
+   * Writes a signed 64-bit value as unsigned, because protons-runtime 7.1.2 corrupts some negative
+   * values. See `findings/protons-negative-64-bit.sh`.
+   */
   override sfixed64(value: bigint): this {
     return super.fixed64(BigInt.asUintN(64, value))
   }
 }
 
-/** @throws INVALID_ARGUMENT for a value that the message can't hold, such as a negative size */
+/**
+ * Encodes a record or command of the replicated state as protobuf.
+ *
+ * @throws INVALID_ARGUMENT for a value that the message can't represent, such as a negative size
+ */
 export function encodeState<T>(message: Message<T>, value: NoInfer<T>): Uint8Array {
   try {
     const into = new StateWriter()
     message.write(value, into)
     const bytes = into.finish()
-    // A small result is a part of Node's pool. In the log or a cache, it would keep all 8 KiB of that in memory.
+    // Copy a small result, because it is a slice of Node's buffer pool. In the log or a cache, it
+    // would keep the whole 8 KiB pool in memory.
     return bytes.byteLength < bytes.buffer.byteLength ? new Uint8Array(bytes) : bytes
   } catch (cause) {
     throw new DpsError('INVALID_ARGUMENT', `${message.name}: it cannot be encoded`, { cause })
@@ -86,27 +105,50 @@ function read<T>(message: Message<T>, from: Reader): T {
   return value
 }
 
-/** Skips fields that it doesn't know. @throws INVALID_ARGUMENT if the bytes are malformed or break a limit of the message */
+/**
+ * Decodes a record or command of the replicated state, skipping unknown fields.
+ *
+ * @throws INVALID_ARGUMENT if the bytes are malformed or exceed a limit of the message
+ */
 export function decodeState<T>(message: Message<T>, bytes: Uint8Array): T {
   return decodeMessage(message.name, () => read(message, new CopyingReader(bytes)))
 }
 
-/** Like {@link decodeState}, for a message that wraps other ones. Its fields of bytes are views of `bytes`. */
+/**
+ * Decodes a message that wraps other messages. Unlike {@link decodeState}, it returns `bytes`
+ * fields as views of the input instead of copies.
+ */
 export function decodeEnvelope<T>(message: Message<T>, bytes: Uint8Array): T {
   return decodeMessage(message.name, () => read(message, new ViewingReader(bytes)))
 }
 
-/** Encodes and decodes one kind of record. Records are never changed, only replaced. */
+/**
+ * Encodes and decodes one kind of record. Records are immutable: they are replaced, never modified.
+ */
 export interface RecordCodec<T> {
-  /** Invariant: decoding the bytes gives an equal record. Replicas may hold either form. */
+  /**
+   * Encodes a record. Decoding the result must give an equal record, because replicas may hold
+   * either form.
+   */
   encode(record: T): Uint8Array
-  /** @throws DATA_LOSS */
+  /**
+   * Decodes a stored record.
+   *
+   * @throws DATA_LOSS if the bytes are malformed
+   */
   decode(bytes: Uint8Array): T
-  /** An upper limit for the size of the encoded record, cheaper to compute than the exact size. */
+  /**
+   * Returns an upper bound for the encoded size of a record. It is cheaper to compute than the
+   * exact size.
+   */
   bytesMax(record: T): number
 }
 
-/** @param what names the record in errors, for example `a directory` */
+/**
+ * Creates the codec for records that are stored as the given protobuf message.
+ *
+ * @param what how error messages refer to the record, for example `a directory`
+ */
 export function recordCodec<T>(what: string, message: Message<T>): RecordCodec<T> {
   return {
     encode: (record) => encodeState(message, record),

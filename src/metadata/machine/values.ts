@@ -1,6 +1,7 @@
 /**
- * Stored values: a u32 CRC-32C of key and value, then the value. LevelDB returns flipped bits without an
- * error, and the checksum also detects a value that is stored under the wrong key.
+ * The on-disk format of values: a u32 CRC-32C of the key and the value, followed by the value. The
+ * checksum is needed because LevelDB returns flipped bits without an error. It also detects a value
+ * that is stored under the wrong key.
  */
 import { crc32c, DpsError } from '../../base/index.js'
 import { type KeyText, readU32, showKey, textOfKey, writeU32 } from './keys.js'
@@ -12,7 +13,10 @@ const CRC_BYTES = 4
 export const CORRUPT_STATE_HINT =
   'try again in a moment, because the node rebuilds its state by itself. If this error stays, restart the node'
 
-/** The result may share its memory with other short-lived arrays. */
+/**
+ * Prefixes a value with its checksum for storage. The result may share its buffer with other
+ * short-lived arrays.
+ */
 export function withChecksum(key: Uint8Array, value: Uint8Array): Uint8Array {
   const stored = plainBytes(Buffer.allocUnsafe(CRC_BYTES + value.byteLength))
   stored.set(value, CRC_BYTES)
@@ -20,20 +24,31 @@ export function withChecksum(key: Uint8Array, value: Uint8Array): Uint8Array {
   return stored
 }
 
-/** The bytes of a key for a call of the store. They share their memory with other short-lived arrays. */
+/**
+ * Converts a key to bytes for a call to the store. The result shares its buffer with other
+ * short-lived arrays.
+ */
 export function pooledKey(text: KeyText): Uint8Array {
   return plainBytes(Buffer.from(text, 'latin1'))
 }
 
-/** @param value undefined removes the key */
+/**
+ * Builds the store write for a key, adding the checksum to its value.
+ *
+ * @param value the new value, or undefined to delete the key
+ */
 export function storeWrite(text: KeyText, value: StateValue | undefined): StoreWrite {
   const key = pooledKey(text)
   return { key, value: value && withChecksum(key, value.bytes) }
 }
 
-/** @throws DATA_LOSS naming the key */
+/**
+ * Verifies the checksum of a stored value and returns the value without it.
+ *
+ * @throws DATA_LOSS if the checksum doesn't match. The message includes the key
+ */
 export function checkedValue(key: Uint8Array, stored: Uint8Array): Uint8Array {
-  // A plain array instead of LevelDB's `Buffer`, whose `slice` doesn't copy.
+  // Use a plain array instead of LevelDB's `Buffer`, because `Buffer.slice` doesn't copy.
   const value = plainBytes(stored, Math.min(CRC_BYTES, stored.byteLength))
   const isWhole = stored.byteLength >= CRC_BYTES
   if (isWhole && readU32(stored, 0) === crc32c(value, crc32c(key))) return value
@@ -42,7 +57,10 @@ export function checkedValue(key: Uint8Array, stored: Uint8Array): Uint8Array {
   })
 }
 
-/** A view of the same bytes as a plain `Uint8Array`, not a `Buffer`. */
+/**
+ * Returns a view of the same bytes, from offset `from`, as a plain `Uint8Array` instead of a
+ * `Buffer`.
+ */
 export function plainBytes(bytes: Uint8Array, from = 0): Uint8Array {
   return new Uint8Array(bytes.buffer, bytes.byteOffset + from, bytes.byteLength - from)
 }

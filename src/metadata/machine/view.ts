@@ -1,6 +1,5 @@
 /**
- * Read access to the replicated state: single keys, and ranges in the order of keys. Values are never
- * changed.
+ * Read access to the replicated state, by single key or by ordered key range. Values are immutable.
  */
 import type { AbortOptions } from '../../base/index.js'
 import type { KeyText } from './keys.js'
@@ -8,43 +7,59 @@ import type { StateValue } from './state-value.js'
 
 export type Row = readonly [key: Uint8Array, value: Uint8Array]
 
-/** The keys from `gte` up to, but without, `lt`, in the order of their bytes. */
+/** A range of keys in byte order, from `gte` (inclusive) to `lt` (exclusive). */
 export interface KeyRange {
   gte: Uint8Array
   lt: Uint8Array
-  /** The maximum number of rows over all pages. @default no limit */
+  /**
+   * Maximum total number of rows across all pages.
+   *
+   * @default no limit
+   */
   limit?: number
-  /** Starts at the end of the range. @default false */
+  /**
+   * If true, the range is read backwards from its end.
+   *
+   * @default false
+   */
   reverse?: boolean
 }
 
 export interface PageRange {
   gte: Uint8Array
   lt: Uint8Array
-  /** The maximum number of rows. */
+  /** Maximum number of rows in the page. */
   limit: number
 }
 
-/** Synchronous access to single keys, for the handlers of commands. */
+/** Synchronous access to single keys, as used by command handlers. */
 export interface Getter {
-  /** @throws DATA_LOSS if the state is corrupt. A corrupt file never makes a key look absent */
+  /**
+   * Returns the value of a key, or undefined if it doesn't exist. Corruption never makes a key
+   * appear to be missing.
+   *
+   * @throws DATA_LOSS if the state is corrupt
+   */
   get(key: KeyText): StateValue | undefined
 }
 
-/** The state of one replica at `appliedIndex`. New entries may be applied while it is being read. */
+/**
+ * A live view of one replica's state at `appliedIndex`. New entries may be applied while it is
+ * being read.
+ */
 export interface View extends Getter {
   readonly appliedIndex: number
   /**
-   * Returns rows in the order of their keys, in pages of at most 1,000. Each page is consistent, and no page
-   * is older than the one before it. A long listing therefore contains each row that exists throughout
-   * exactly once.
+   * Yields the rows of a range in key order, in pages of at most 1,000. Each page is consistent,
+   * and no page is older than the one before it. A row that exists for the whole duration of a long
+   * listing therefore appears in it exactly once.
    */
   range(range: KeyRange, options?: AbortOptions): AsyncIterable<readonly Row[]>
   /**
-   * Reads one page of a range together with other records that belong to it.
+   * Reads one page of a range, consistently with other records that relate to it.
    *
-   * @param use called once with the rows, in the order of their keys, and with the key at which the next page
-   * begins (undefined after the last page). Its calls to `get` see the state of the same moment.
+   * @param use called once with the rows in key order, and with the key at which the next page
+   *   starts (undefined after the last page). Its calls to `get` see the same state as the rows.
    */
   page<T>(
     range: PageRange,
@@ -52,11 +67,14 @@ export interface View extends Getter {
     options?: AbortOptions,
   ): Promise<T>
   /**
-   * Verifies the files with these keys again, unless that was done in the last ten minutes. Reads verify a file only once
-   * an hour, so call this before anything is destroyed because a record is absent. A view without files lacks it.
+   * Verifies the database files that cover the given keys, unless they were verified in the last
+   * ten minutes. Normal reads verify a file only once an hour, so call this before destroying
+   * anything because a record is missing. A view that is not backed by files doesn't have this
+   * method.
    *
-   * @param keys @default all keys
-   * @throws DATA_LOSS, UNAVAILABLE
+   * @param keys the keys whose files to verify. By default, all files are verified
+   * @throws DATA_LOSS if a file is corrupt
+   * @throws UNAVAILABLE if a file can't be read
    */
   checkFiles?(keys?: readonly KeyText[]): Promise<void>
 }

@@ -1,4 +1,4 @@
-/** The record that says where all members send alerts. */
+/** The replicated record of the channels to which all members send alerts. */
 
 import * as wire from '../../wire/state/messages.js'
 import type { AlertChannelsRecord } from '../../wire/state/types.js'
@@ -8,7 +8,10 @@ export const ALERT_CHANNELS_KEY = keyOf(PREFIX.meta, 'alerts')
 const RECORD = recordCodec('the channels for alerts', wire.AlertChannelsRecord)
 const NONE = new Uint8Array(0)
 
-/** The channels are encrypted. One that isn't set is empty. */
+/**
+ * Returns the cluster's alert channels, still encrypted. A channel that isn't configured is an
+ * empty array.
+ */
 export function readAlertChannels(state: Getter): AlertChannelsRecord {
   return state.get(ALERT_CHANNELS_KEY)?.record(RECORD) ?? { mail: NONE, webhook: NONE }
 }

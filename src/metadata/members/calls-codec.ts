@@ -1,6 +1,19 @@
 /**
- * Converts between `protos/dps/cluster/v1` and the types of this module: `/dps/cluster` and invitation
- * tokens.
+ * Converts between the protobuf messages in `protos/dps/cluster/v1` and this module's types. It
+ * covers the requests and responses of `/dps/cluster`, invitation tokens and device codes.
+ *
+ * Everything that is decoded here comes from outside the process, and a join request comes from a
+ * peer that is not a member yet. The decoders therefore limit the length of repeated fields, so
+ * that a peer can't exhaust memory, and validate ids, names, addresses and secrets before other
+ * code sees them. Any failure is reported as INVALID_ARGUMENT. Where a list can outgrow its limit,
+ * such as a node's addresses, the encoder truncates it instead of sending a message that the
+ * receiver would reject.
+ *
+ * Tokens and device codes are copied by hand. Each consists of a prefix that identifies its kind
+ * and format version, followed by a `JoinToken` message and a 4-byte checksum in base58btc. The
+ * checksum catches an incomplete copy, and the prefix allows a helpful hint when one kind is used
+ * in place of the other. Both contain a secret, so decoding errors never include the text or the
+ * underlying cause.
  */
 
 import { createHash } from 'node:crypto'
@@ -27,13 +40,16 @@ import { NODE_KINDS } from './types.js'
 export const SECRET_BYTES = 32
 const MEMBER_ADDRS_MAX = 16
 const MEMBER_ADDR_CHARS_MAX = 256
-/** Far more than any cluster has. Limits the memory that a peer's answer can take. */
+/**
+ * Maximum number of members in a message. It is far more than any cluster has, and bounds the
+ * memory that a peer's response can use.
+ */
 const MEMBERS_MAX = 1024
 const NAME_CHARS_MAX = 63
 const ID_CHARS_MAX = 192
-/** The most multiaddrs in an invitation token. More would only make it longer. */
+/** Maximum number of multiaddrs in an invitation token. More would only make the token longer. */
 export const TOKEN_ADDRS_MAX = 8
-/** Identifies a text as a token, and the version of its format. */
+/** Prefix that identifies a string as an invitation token and gives its format version. */
 const TOKEN_PREFIX = 'dpsjoin1'
 const FOR_NODE = {
   prefix: TOKEN_PREFIX,
@@ -56,18 +72,22 @@ export interface Token {
   clusterId: string
   invitationId: string
   secret: Uint8Array
-  /** Multiaddrs with peer ids. */
+  /** Multiaddrs of cluster members, including their peer ids. */
   addrs: readonly string[]
   expiresAtMs: number
 }
 
+/**
+ * Encodes an invitation token: `dpsjoin1`, followed by a `JoinToken` message and the first 4 bytes
+ * of its SHA-256 hash in base58btc.
+ */
 export function encodeToken(token: Token): string {
   return encodeInvitation(token, FOR_NODE)
 }
 
 /**
- * Returns `dpsdevice1`, then in base58btc a `JoinToken` message and the first 4 bytes of its SHA-256. `invitationId` is
- * the id of the device's token.
+ * Encodes a device code: `dpsdevice1`, followed by a `JoinToken` message and the first 4 bytes of
+ * its SHA-256 hash in base58btc. `invitationId` is the id of the device's access token.
  */
 export function encodeDeviceCode(token: Token): string {
   return encodeInvitation(token, FOR_DEVICE)
@@ -87,15 +107,17 @@ function encodeInvitation(token: Token, { prefix }: typeof FOR_NODE): string {
 }
 
 /**
- * @throws INVALID_ARGUMENT for a text that is no token, or an incomplete one. The message never contains the
- * token
+ * Decodes an invitation token. The inverse of {@link encodeToken}.
+ *
+ * @throws INVALID_ARGUMENT if the text is not a complete token. The message never contains the
+ *   token
  */
 export function decodeToken(text: string): Token {
   return decodeInvitation(text, FOR_NODE)
 }
 
 /**
- * The inverse of {@link encodeDeviceCode}.
+ * Decodes a device code. The inverse of {@link encodeDeviceCode}.
  *
  * @throws INVALID_ARGUMENT if the text is not a complete code. The message never contains the code
  */
@@ -124,7 +146,7 @@ function decodeInvitation(text: string, { prefix, name, other, hint }: typeof FO
       expiresAtMs: wire.expiresAtMs,
     }
   } catch {
-    // Without the cause, because its message may contain the secret.
+    // Omit the cause, because its message may contain the secret.
     throw new DpsError('INVALID_ARGUMENT', `this ${name} is damaged or incomplete`, {
       hint,
     })
@@ -141,31 +163,38 @@ export interface JoinApplication {
   secret: Uint8Array
   name: string
   zone: string
-  /** Multiaddrs without the peer id. */
+  /** Multiaddrs of the joining node, without its peer id. */
   addrs: readonly string[]
-  /** The cluster of the joining node until now. */
+  /** Id of the cluster that the joining node currently belongs to. */
   fromClusterId: string
-  /** True if that cluster has other members, or files that the node doesn't import. */
+  /**
+   * True if the node's current cluster has other members, or files that the node is not going to
+   * import.
+   */
   bound: boolean
   kind: NodeKind
-  /** 0: as much as the node itself allows. */
+  /** Maximum number of bytes to store on the node. 0 means as much as the node itself allows. */
   capacityBytes: number
-  /** The feature level of the joining program. */
+  /** The feature level that the joining node's program supports. */
   level: number
-  /** Joins as a spare, instead of as `kind`, if the drive runs on a single machine. */
+  /**
+   * If true and the drive runs on a single machine, the node joins as a spare, regardless of
+   * `kind`.
+   */
   prefersSpare?: boolean | undefined
-  /** Set for a disk member. */
+  /** The disk that the joining node represents, if it is a disk member. */
   disk?: DiskOfMachine | undefined
 }
 
-/** What makes a node the member of one disk. */
+/** Identifies the machine and the disk that a disk member represents. */
 export interface DiskOfMachine {
-  /** The peer id of the machine's host. */
+  /** Peer id of the machine's host member. */
   machine: string
-  /** The absolute path of the disk's folder. */
+  /** Absolute path of the disk's folder. */
   diskPath: string
 }
 
+/** Encodes a request to join a cluster, dropping any addresses that exceed the limits. */
 export function encodeJoinRequest({ disk, ...application }: JoinApplication): Uint8Array {
   return JoinRequest.encode({
     ...application,
@@ -175,6 +204,11 @@ export function encodeJoinRequest({ disk, ...application }: JoinApplication): Ui
   })
 }
 
+/**
+ * Decodes and validates a request to join a cluster.
+ *
+ * @throws INVALID_ARGUMENT if the request is malformed
+ */
 export function decodeJoinRequest(bytes: Uint8Array): JoinApplication {
   return read('join request', () => {
     const wire = JoinRequest.decode(bytes, { limits: { addrs: MEMBER_ADDRS_MAX } })
@@ -200,7 +234,7 @@ export function decodeJoinRequest(bytes: Uint8Array): JoinApplication {
 
 export interface MemberAddress {
   nodeId: NodeId
-  /** Multiaddrs without the peer id. */
+  /** Multiaddrs of the member, without its peer id. */
   addrs: readonly string[]
 }
 
@@ -212,6 +246,7 @@ export interface Admission {
   mode: string
 }
 
+/** Encodes the response to a successful join request. */
 export function encodeAdmission(admission: Admission): Uint8Array {
   const { bootVoters, members } = admission
   return JoinReply.encode({
@@ -221,6 +256,11 @@ export function encodeAdmission(admission: Admission): Uint8Array {
   })
 }
 
+/**
+ * Decodes and validates the response to a join request.
+ *
+ * @throws INVALID_ARGUMENT if the response is malformed
+ */
 export function decodeAdmission(bytes: Uint8Array): Admission {
   return read('join reply', () => {
     const wire = JoinReply.decode(bytes, {
@@ -249,11 +289,14 @@ export interface Probe {
   appliedIndex: number
   heard: readonly HeardOf[]
   failed: boolean
-  /** True if the log or state was damaged. The replica then doesn't vote yet. */
+  /**
+   * True if the replica is recovering from a corrupt log or state. It doesn't vote until it has
+   * been repaired.
+   */
   healing: boolean
-  /** True if the member has stepped aside, because the majority has another past. */
+  /** True if the member has fenced itself because its history has diverged from the majority's. */
   diverged?: boolean
-  /** The feature level of the member's program. */
+  /** The feature level that the member's program supports. */
   level: number
 }
 
@@ -263,18 +306,30 @@ export interface HeardOf {
   matchIndex: number
 }
 
+/** Encodes a request for the status of a member's replica. */
 export function encodeProbeRequest(clusterId: string): Uint8Array {
   return ProbeRequest.encode({ clusterId })
 }
 
+/**
+ * Decodes a request for the status of this node's replica.
+ *
+ * @throws INVALID_ARGUMENT if the request is malformed
+ */
 export function decodeProbeRequest(bytes: Uint8Array): { clusterId: string } {
   return read('probe request', () => ({ clusterId: idFrom(ProbeRequest.decode(bytes).clusterId) }))
 }
 
+/** Encodes the status of a replica as the response to a probe. */
 export function encodeProbe(probe: Probe): Uint8Array {
   return ProbeReply.encode({ ...probe, leader: probe.leader ?? '', heard: [...probe.heard] })
 }
 
+/**
+ * Decodes and validates the replica status in the response to a probe.
+ *
+ * @throws INVALID_ARGUMENT if the response is malformed
+ */
 export function decodeProbe(bytes: Uint8Array): Probe {
   return read('probe reply', () => {
     const wire = ProbeReply.decode(bytes, { limits: { heard: MEMBERS_MAX } })
@@ -289,10 +344,16 @@ export function decodeProbe(bytes: Uint8Array): Probe {
   })
 }
 
+/** Encodes a request that asks whether a node is still a member of a cluster. */
 export function encodeStandingRequest(clusterId: string, nodeId: NodeId): Uint8Array {
   return StandingRequest.encode({ clusterId, nodeId })
 }
 
+/**
+ * Decodes a request that asks whether a node is still a member of a cluster.
+ *
+ * @throws INVALID_ARGUMENT if the request is malformed
+ */
 export function decodeStandingRequest(bytes: Uint8Array): { clusterId: string; nodeId: NodeId } {
   return read('standing request', () => {
     const { clusterId, nodeId } = StandingRequest.decode(bytes)
@@ -303,14 +364,23 @@ export function decodeStandingRequest(bytes: Uint8Array): { clusterId: string; n
 export interface Standing {
   member: boolean
   members: readonly MemberAddress[]
-  /** Set if the asker's cluster was recovered without it: the last index of its log that the new cluster is known to have. */
+  /**
+   * The last index of the requester's log that the new cluster is known to have. It is set only if
+   * the requester's cluster was recovered without it.
+   */
   supersededAt?: number | undefined
 }
 
+/** Encodes the response that tells a node whether it is still a member. */
 export function encodeStanding({ members, ...standing }: Standing): Uint8Array {
   return StandingReply.encode({ ...standing, members: addressesToWire(members) })
 }
 
+/**
+ * Decodes the response that tells this node whether it is still a member.
+ *
+ * @throws INVALID_ARGUMENT if the response is malformed
+ */
 export function decodeStanding(bytes: Uint8Array): Standing {
   return read('standing reply', () => {
     const wire = StandingReply.decode(bytes, {
@@ -320,33 +390,41 @@ export function decodeStanding(bytes: Uint8Array): Standing {
   })
 }
 
-/** The disk space of a member, and the state of its files. */
+/** A member's report on its disk space and the state of its files. */
 export interface NodeReport {
   peerId: string
-  /** Bytes that files of the cluster may still use. The reserve is already subtracted. */
+  /** Bytes still available for the cluster's files, with the reserve already subtracted. */
   freeBytes: number
   usedBytes: number
   capacityBytes: number
   /** True if the member has all files that the cluster has placed on it. */
   complete: boolean
-  /** Milliseconds since the member made this report. */
+  /** Milliseconds since the member created this report. */
   ageMs: number
-  /** Bytes of chunks that it has sent to others in total. */
+  /** Total number of chunk bytes that the member has sent to other nodes. */
   servedBytes: number
-  /** The number of ranges of files that the member has proved to have in total. */
+  /** Total number of file ranges that the member has proven that it stores. */
   provenRanges: number
-  /** What dashboards show. */
+  /** Machine statistics for dashboards. */
   machine?: MachineReport | undefined
   /**
-   * For how many milliseconds a disk has been hanging or away, while the state still counts its files. Undefined if
-   * there is no such disk.
+   * Milliseconds for which a disk has been hung or unmounted while the state still counts its
+   * files. Undefined if there is no such disk.
    */
   diskTroubleMs?: number | undefined
-  /** The number of contents of current files of which the member was the last holder, and which it has lost. */
+  /**
+   * Number of contents of current files that the member has lost while it was their last holder.
+   */
   lostCount?: number | undefined
-  /** Their file ids, followed by those of lost contents that only past versions have. Other members learn only the first 16. */
+  /**
+   * File ids of the lost contents: first those of current files, then those that only earlier
+   * versions use. Other members receive only the first 16.
+   */
   lost?: readonly Uint8Array[]
-  /** True if the member has slices from before a rebuild, and no room to restore their files. */
+  /**
+   * True if the member has slices from before a rebuild, but not enough free space to restore their
+   * files.
+   */
   lacksRoomToRestore?: boolean | undefined
   /** True if the member may have files from before a rebuild that it has not restored yet. */
   isRestoring?: boolean | undefined
@@ -356,39 +434,45 @@ export interface MachineReport {
   version: string
   uptimeMs: number
   disks: DiskReport[]
-  /** Connections to other members. Empty in large clusters. */
+  /** Connections to other members. The list is empty in large clusters. */
   links: LinkReport[]
-  /** Port of the API. 0 if there is none. */
+  /** Port on which the node serves the API, or 0 if it doesn't. */
   apiPort: number
-  /** File bytes per second from clients. */
+  /** Rate of file data received from clients, in bytes per second. */
   clientInRate: number
-  /** File bytes per second to clients. */
+  /** Rate of file data sent to clients, in bytes per second. */
   clientOutRate: number
-  /** Bytes per second of chunks that other nodes have sent or asked for. */
+  /** Rate of chunk data sent or requested by other nodes, in bytes per second. */
   peerRate: number
-  /** Microseconds until the last write of metadata was on disk. 0 while it is not known. */
+  /**
+   * Microseconds that the last metadata write took to reach the disk, or 0 if that is not known
+   * yet.
+   */
   writeUs: number
-  /** Undefined until it is measured. */
+  /** Breakdown of the node's disk usage, or undefined until it has been measured. */
   space?: SpaceUse
 }
 
-/** What takes the space on the disks of one node, in bytes. The parts add up to the size of all its files. */
+/**
+ * Breakdown of one node's disk usage, in bytes. The categories add up to the total size of its
+ * files.
+ */
 export interface SpaceUse {
-  /** Current files, pins and kept folders. */
+  /** Bytes used by current files, pins and kept folders. */
   filesBytes: number
-  /** What only earlier versions and the trash need. */
+  /** Bytes needed only by earlier versions and the trash. */
   versionsBytes: number
-  /** Sealed states, and versions that only they still need. */
+  /** Bytes used by sealed states, and by versions that only those states still need. */
   historyBytes: number
-  /** Unfinished uploads and other unfinished transfers. */
+  /** Bytes used by unfinished uploads and other incomplete transfers. */
   uploadsBytes: number
-  /** Copies of what was read through this node. */
+  /** Bytes used by cached copies of data that was read through this node. */
   cacheBytes: number
-  /** Deleted data that is not freed yet. */
+  /** Bytes of deleted data that has not been freed yet. */
   garbageBytes: number
-  /** Databases, indexes and logs. */
+  /** Bytes used by databases, indexes and logs. */
   metadataBytes: number
-  /** Files that the node deletes to keep working on a full disk. */
+  /** Bytes used by ballast files, which the node deletes to keep working when a disk is full. */
   ballastBytes: number
 }
 
@@ -397,22 +481,25 @@ export interface DiskReport {
   path: string
   state: string
   usedBytes: number
-  /** Bytes that can still be stored. */
+  /** Number of bytes that can still be stored on the disk. */
   leftBytes: number
   capacityBytes: number
-  /** Temperature of the drive. 0 while it is not known. */
+  /** Temperature of the disk in degrees Celsius, or 0 if it is unknown. */
   celsius: number
-  /** How long the drive has been switched on in its life. 0 while it is not known. */
+  /** Total power-on hours of the disk, or 0 if they are unknown. */
   hoursOn: number
 }
 
 export interface LinkReport {
   peerId: string
-  /** Time of a round trip in microseconds. 0 while it is not known. */
+  /** Round-trip time in microseconds, or 0 if it is not known yet. */
   latencyUs: number
 }
 
-/** These limits keep the reports of 1,024 members below the size of a message. */
+/**
+ * Maximum number of disks in a report. This limit and the following ones keep the reports of 1,024
+ * members within the maximum message size.
+ */
 export const REPORTED_DISKS_MAX = 8
 export const REPORTED_LINKS_MAX = 32
 export const REPORTED_PATH_CHARS_MAX = 100
@@ -426,10 +513,16 @@ function reportToWire({ lost = [], ...report }: NodeReport) {
   return { ...report, lost: lost.slice(0, REPORTED_LOST_MAX).map(wireBytes) }
 }
 
+/** Encodes the request in which a member sends its own disk space report. */
 export function encodeReportRequest(clusterId: string, own: NodeReport): Uint8Array {
   return ReportRequest.encode({ clusterId, own: reportToWire(own) })
 }
 
+/**
+ * Decodes the request in which a member sends its own disk space report.
+ *
+ * @throws INVALID_ARGUMENT if the request is malformed
+ */
 export function decodeReportRequest(bytes: Uint8Array): { clusterId: string; own: NodeReport } {
   return read('report', () => {
     const { clusterId, own } = ReportRequest.decode(bytes, { limits: { own: REPORT_LIMITS } })
@@ -438,10 +531,16 @@ export function decodeReportRequest(bytes: Uint8Array): { clusterId: string; own
   })
 }
 
+/** Encodes the response to a report, which contains the reports of up to 1,024 members. */
 export function encodeReports(nodes: readonly NodeReport[]): Uint8Array {
   return ReportReply.encode({ nodes: nodes.slice(0, MEMBERS_MAX).map(reportToWire) })
 }
 
+/**
+ * Decodes the members' reports from the response to a report.
+ *
+ * @throws INVALID_ARGUMENT if the response is malformed
+ */
 export function decodeReports(bytes: Uint8Array): NodeReport[] {
   return read('reports', () =>
     ReportReply.decode(bytes, {
@@ -450,10 +549,16 @@ export function decodeReports(bytes: Uint8Array): NodeReport[] {
   )
 }
 
+/** Encodes a request that asks a member to disconnect for `durationMs` as a failure drill. */
 export function encodeDrillRequest(clusterId: string, durationMs: number): Uint8Array {
   return DrillRequest.encode({ clusterId, durationMs })
 }
 
+/**
+ * Decodes a request for a failure drill. It does not check the duration.
+ *
+ * @throws INVALID_ARGUMENT if the request is malformed
+ */
 export function decodeDrillRequest(bytes: Uint8Array): { clusterId: string; durationMs: number } {
   return read('drill', () => {
     const { clusterId, durationMs } = DrillRequest.decode(bytes)
@@ -461,14 +566,20 @@ export function decodeDrillRequest(bytes: Uint8Array): { clusterId: string; dura
   })
 }
 
-/** Most names in a request for pages, and most pages in its answer. */
+/** Maximum number of history pages in one request or response. */
 export const PAGES_MAX = 64
 const PAGE_NAME_BYTES = 32
 
+/** Encodes a request for history pages, each identified by its 32-byte name. */
 export function encodePagesRequest(clusterId: string, names: readonly Uint8Array[]): Uint8Array {
   return PagesRequest.encode({ clusterId, names: names.map(wireBytes) })
 }
 
+/**
+ * Decodes and validates a request for history pages.
+ *
+ * @throws INVALID_ARGUMENT if the request is malformed or asks for too many pages
+ */
 export function decodePagesRequest(bytes: Uint8Array): { clusterId: string; names: Uint8Array[] } {
   return read('request for pages', () => {
     const wire = PagesRequest.decode(bytes, { limits: { names: PAGES_MAX } })
@@ -478,11 +589,20 @@ export function decodePagesRequest(bytes: Uint8Array): { clusterId: string; name
   })
 }
 
-/** @param pages compressed */
+/**
+ * Encodes the response to a request for history pages.
+ *
+ * @param pages the compressed pages
+ */
 export function encodePages(pages: readonly Uint8Array[]): Uint8Array {
   return PagesReply.encode({ pages: pages.map(wireBytes) })
 }
 
+/**
+ * Decodes the response to a request for history pages. The pages are still compressed.
+ *
+ * @throws INVALID_ARGUMENT if the response is malformed
+ */
 export function decodePages(bytes: Uint8Array): Uint8Array[] {
   return read('pages', () => PagesReply.decode(bytes, { limits: { pages: PAGES_MAX } }).pages)
 }
@@ -503,7 +623,11 @@ function someAddrs(addrs: readonly string[]): string[] {
   return addrs.filter((addr) => addr.length <= MEMBER_ADDR_CHARS_MAX).slice(0, MEMBER_ADDRS_MAX)
 }
 
-/** @throws INVALID_ARGUMENT for a text that is no kind of node. Empty means full-time. */
+/**
+ * Parses a node kind. An empty string means full-time.
+ *
+ * @throws INVALID_ARGUMENT if the text is not a node kind
+ */
 function kindOf(text: string): NodeKind {
   const kind = NODE_KINDS.find((each) => each === (text || 'full-time'))
   if (kind === undefined)

@@ -1,5 +1,20 @@
 /**
- * The commands that create a cluster, invite nodes, and add, describe and remove members.
+ * The state machine commands that create a cluster, manage invitations, and add, update and remove
+ * members.
+ *
+ * These commands change only the cluster, node and invitation records. They never touch the Raft
+ * configuration: the leader's membership worker reconciles that with the records. A removal
+ * therefore has two steps. `retireNode` marks the record as leaving, and `forgetNode` marks it as
+ * removed once the node is out of the configuration. The record itself is kept, so that the cluster
+ * still recognizes former members and nodes that were reported as lost.
+ *
+ * Every join gets a new incarnation number, and with it a new Raft id, because a node that rejoins
+ * may have lost the record of its earlier votes. Commands address a member by peer id and
+ * incarnation, so a delayed command can't affect a node that has rejoined since. Reporting a node
+ * as lost deliberately applies to any incarnation.
+ *
+ * Invitations are checked and counted inside `admitNode`, so concurrent joins can't exceed the
+ * number of uses. Only the hash of an invitation's secret ever reaches the log or the state.
  */
 
 import { DpsError } from '../../base/index.js'
@@ -36,7 +51,10 @@ const INVITATION_USES_MAX = 1000
 const INVITATION_TTL_MS_MAX = 30 * 24 * 3_600_000
 const ASK_AGAIN = 'ask a member for a new one: dps-node cluster invite'
 
-/** Idempotent for the same cluster, because every new leader may propose it. */
+/**
+ * Creates the cluster record and the record of its first member. It is idempotent for the same
+ * cluster, because every new leader may propose it.
+ */
 const foundCluster = defineCommand({
   type: 'foundCluster',
   tag: 20,
@@ -93,8 +111,9 @@ const createInvitation = defineCommand({
 })
 
 /**
- * Each join gets a new incarnation, and so a new Raft id. If an answer is lost and the node joins again, the
- * two joins must not act under the same id. The new record replaces the one of an earlier incarnation.
+ * Admits a node that presents a valid invitation. Each join gets a new incarnation, and therefore a
+ * new Raft id, so that two joins never act under the same id if a response is lost and the node
+ * joins again. The new record replaces that of any earlier incarnation.
  */
 const admitNode = defineCommand({
   type: 'admitNode',
@@ -107,7 +126,7 @@ const admitNode = defineCommand({
   apply: ({ view, timeMs }, { invitationId, secretHash, ...described }) => {
     const cluster = clusterOf(view)
     const invitation = readInvitation(view, invitationId)
-    // The same error for both cases, so that it doesn't reveal which ids exist.
+    // Use the same error for both cases, so that it doesn't reveal which ids exist.
     if (invitation === undefined || !isSame(invitation.secretHash, secretHash)) {
       throw refused('this invitation is not known here')
     }
@@ -120,14 +139,15 @@ const admitNode = defineCommand({
         hint: 'if you have the machine back, save its files, and join with a new data directory',
       })
     }
-    // The leader is about to end the invitations of these nodes. A join would also overwrite the note of that.
+    // The leader is about to revoke the invitations of such nodes. A join would also overwrite the
+    // pending revocation in the node's record.
     if (earlier?.revocation !== undefined) throw refused('this node is still being removed')
     if (readNode(view, invitation.createdBy)?.revocation !== undefined) {
       throw refused('the node that has created this invitation was removed')
     }
     const isStillIn = earlier !== undefined && earlier.state !== 'removed' && !earlier.leaving
-    // A member may repeat its join without using the invitation up further, because the first answer may have
-    // been lost. For a node that was removed since, it counts as a new use.
+    // A member may repeat its join without consuming another use, because the first response may
+    // have been lost. If the node has been removed since, the join counts as a new use.
     if (!(isStillIn && usedBy.includes(peerId))) {
       if (usedBy.length >= invitation.usesMax) throw refused('this invitation has been used up')
       const used = { ...invitation, usedBy: [...usedBy, peerId] }
@@ -144,7 +164,7 @@ const describeNode = defineCommand({
   type: 'describeNode',
   tag: 23,
   request: wire.DescribeNode,
-  // Entries show the name of a node, so it must not change unnoticed.
+  // Audit a rename, because audit entries identify nodes by name.
   audit: ({ peerId, name }, before) => {
     const node = readNode(before, peerId)
     if (node === undefined || node.isNameSet || node.name === name) return undefined
@@ -187,13 +207,17 @@ const setWantedRole = defineCommand({
     if (node.isLost) {
       throw new DpsError('FAILED_PRECONDITION', `node ${node.peerId} was reported as lost`)
     }
-    // Asking for a role cancels an earlier request to leave.
+    // Setting a role cancels an earlier request to leave.
     putNode(view, { ...node, wantedRole, leaving: false, revocation: undefined })
     return {}
   },
 })
 
-/** Only a report as lost is accepted for a node that was removed already. A second one changes nothing. */
+/**
+ * Marks a member as leaving, and records which of its credentials to revoke. For a node that has
+ * already been removed, only reporting it as lost is accepted. Reporting it as lost again changes
+ * nothing.
+ */
 const retireNode = defineCommand({
   type: 'retireNode',
   tag: 26,
@@ -208,7 +232,7 @@ const retireNode = defineCommand({
       putNode(view, { ...node, leaving: true, revocation: widest(node.revocation, revocation) })
       return {}
     }
-    // Any incarnation: a node must not escape by joining again meanwhile.
+    // Match any incarnation, so that a node can't escape by rejoining in the meantime.
     const node = readNode(view, member.peerId) ?? memberOf(view, member)
     if (node.isLost) return {}
     putNode(view, { ...node, leaving: true, revocation, isLost: true })
@@ -233,7 +257,10 @@ const forgetNode = defineCommand({
   },
 })
 
-/** Like `foundCluster`, but for a cluster that continues with the state of another one. Idempotent. */
+/**
+ * Gives a recovered cluster its new id, marks the lost members as removed, and records a rollback.
+ * Idempotent.
+ */
 const refoundCluster = defineCommand({
   type: 'refoundCluster',
   tag: 28,
@@ -279,7 +306,7 @@ const refoundCluster = defineCommand({
   },
 })
 
-/** Deletes expired invitations. Others are kept. */
+/** Deletes those of the given invitations that have expired, and keeps the rest. */
 const pruneInvitations = defineCommand({
   type: 'pruneInvitations',
   tag: 29,
@@ -296,7 +323,7 @@ const pruneInvitations = defineCommand({
   },
 })
 
-/** Unknown ids are ignored, so that it can be repeated. */
+/** Revokes the given invitations. Unknown ids are ignored, which makes the command idempotent. */
 const endInvitations = defineCommand({
   type: 'endInvitations',
   tag: 200,
@@ -376,7 +403,7 @@ const setNode = defineCommand({
     putNode(view, {
       ...memberOf(view, { peerId, incarnation }),
       ...changes,
-      // The node enters its own name and zone again if these are empty.
+      // If these are empty, the node fills in the name and zone from its own settings again.
       ...(name !== undefined && { name, isNameSet: name !== '' }),
       ...(zone !== undefined && { zone, isZoneSet: zone !== '' }),
     })
@@ -445,7 +472,11 @@ function clusterOf(view: Getter): ClusterRecord {
   throw new DpsError('FAILED_PRECONDITION', 'this cluster has not been founded yet')
 }
 
-/** @throws NOT_FOUND unless this incarnation of the node is a member */
+/**
+ * Returns the record of a current member.
+ *
+ * @throws NOT_FOUND if this incarnation of the node is not a member
+ */
 function memberOf(view: Getter, { peerId, incarnation }: MemberId): NodeRecord {
   const node = readNode(view, peerId)
   if (node === undefined || node.state === 'removed' || node.incarnation !== incarnation) {
@@ -466,7 +497,7 @@ function putNode(view: ApplyContext['view'], node: NodeRecord): void {
   view.put(nodeKey(node.peerId), NODE_RECORDS.encode(node))
 }
 
-/** Compares every byte, so that the duration doesn't reveal where the values differ. */
+/** Compares two byte arrays in constant time, so that timing doesn't reveal where they differ. */
 function isSame(a: Uint8Array, b: Uint8Array): boolean {
   let difference = a.byteLength ^ b.byteLength
   for (let index = 0; index < a.byteLength; index++) difference |= a[index]! ^ (b[index] ?? 0)

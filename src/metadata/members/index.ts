@@ -1,4 +1,7 @@
-/** The records of the cluster, its nodes and invitations, with their commands. */
+/**
+ * The replicated records of the cluster, its nodes and its invitations, and the commands that
+ * change them.
+ */
 
 export { ALERT_CHANNELS_KEY, readAlertChannels, setAlertChannels } from './alert-channels.js'
 export {

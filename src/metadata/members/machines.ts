@@ -1,22 +1,23 @@
 /**
- * Groups members by machine. A machine that protects its disks runs one member for each of them (a disk member),
- * beside the member in its data directory (its host). Any other member is a machine of its own. Pure.
+ * Groups members by machine. A machine that protects its disks runs one disk member per disk, in
+ * addition to the host, which is the member in its data directory. Any other member counts as a
+ * machine of its own. All functions are pure.
  */
 import type { NodeRecord } from '../../wire/state/types.js'
 
 type Member = Pick<NodeRecord, 'peerId' | 'machine' | 'state'>
 
-/** Returns the peer id of the host of a member's machine. */
+/** Returns the peer id of the host on a member's machine, which identifies that machine. */
 export function machineOf({ peerId, machine }: Pick<NodeRecord, 'peerId' | 'machine'>): string {
   return machine ?? peerId
 }
 
-/** Returns the disk members of a host, without removed ones. */
+/** Returns the disk members of a host, excluding removed ones. */
 export function diskMembersOf<T extends Member>(records: readonly T[], host: string): T[] {
   return records.filter(({ machine, state }) => machine === host && state !== 'removed')
 }
 
-/** Whether all members that are always on, including witnesses, are on the same machine. */
+/** Checks whether all always-on members, including witnesses, are on the same machine. */
 export function runsOnOneMachine(records: readonly NodeRecord[]): boolean {
   const alwaysOn = records.filter(
     ({ state, leaving, kind }) => state !== 'removed' && !leaving && kind !== 'part-time',
@@ -25,8 +26,9 @@ export function runsOnOneMachine(records: readonly NodeRecord[]): boolean {
 }
 
 /**
- * Returns the failure domain of each member by peer id, over which copies are spread. That is the zone of its machine.
- * While zones don't tell the machines apart, and one of them has disk members, it is the machine itself.
+ * Returns the failure domain of each member, keyed by peer id. Copies are spread across these
+ * domains. A member's domain is normally the zone of its machine. If all machines are in the same
+ * zone and at least one has disk members, each machine is its own domain.
  */
 export function failureDomainsOf(
   records: readonly (Member & Pick<NodeRecord, 'zone'>)[],

@@ -1,7 +1,9 @@
 /**
- * The current members and their addresses. Every request of a peer checks them, so they are kept in memory.
+ * The current members and their addresses. They are kept in memory because every request from a
+ * peer is checked against them.
  *
- * Raft's configuration decides which nodes are members. The node records add names and addresses.
+ * The Raft configuration determines which nodes are members, and the node records add their names
+ * and addresses.
  */
 
 import { DpsError } from '../../base/index.js'
@@ -12,12 +14,16 @@ import { diskMembersOf } from './machines.js'
 
 const PREFIX_CHARS_MIN = 6
 
+/**
+ * In-memory list of the cluster's members, built from the Raft configuration and the node records.
+ */
 export class ClusterMembers {
   readonly #self: string
   #configuration: Configuration = { voters: [], learners: [] }
   #records = new Map<string, NodeRecord>()
   /**
-   * Members named by another member, at the join or later. They count until this node's log has caught up.
+   * Members that this node learned about from another member, when it joined or later. They count
+   * as members until this node's log has caught up.
    */
   #namedByOthers = new Map<string, MemberAddress>()
   #peers = new Set<string>()
@@ -27,28 +33,35 @@ export class ClusterMembers {
     this.#self = self
   }
 
-  /** The members in Raft's configuration, including this node. */
+  /** The voters and learners in the Raft configuration, including this node. */
   get configuration(): Configuration {
     return this.#configuration
   }
 
+  /** All node records, including those of removed members. */
   get records(): readonly NodeRecord[] {
     return [...this.#records.values()]
   }
 
-  /** Whether the peer is a member. True for this node. The connection must have proven the peer id. */
+  /**
+   * Checks whether a peer is a member, which this node always is. The peer id must have been
+   * authenticated by the connection.
+   */
   isMember(peerId: string): boolean {
     return this.#peers.has(peerId)
   }
 
-  /** Whether the peer was removed. It may then still ask about its membership. */
+  /**
+   * Checks whether a peer is a former member that was removed. Such a peer may still ask about its
+   * membership.
+   */
   wasMember(peerId: string): boolean {
     return this.#records.get(peerId)?.state === 'removed'
   }
 
   /**
-   * Whether this incarnation of a node is certainly no longer a member. False for an incarnation that is
-   * newer than this node's records, which may be out of date.
+   * Checks whether this incarnation of a node is definitely no longer a member. It returns false
+   * for an incarnation that is newer than the local records, because those may be out of date.
    */
   isGone(id: NodeId): boolean {
     const record = this.#records.get(peerOf(id))
@@ -58,28 +71,34 @@ export class ClusterMembers {
     return record.state === 'removed'
   }
 
-  /** Whether this incarnation of a node is, or may be, a member. Earlier incarnations of a member are not. */
+  /**
+   * Checks whether this incarnation of a node is or may be a member. It returns false for earlier
+   * incarnations of a member.
+   */
   mayBeMember(id: NodeId): boolean {
     return this.isMember(peerOf(id)) && !this.isGone(id)
   }
 
-  /** The peer ids of the other members. */
+  /** Returns the peer ids of the other members. */
   others(): string[] {
     return [...this.#peers].filter((peerId) => peerId !== this.#self)
   }
 
-  /** The names of the members that have one, by peer id. */
+  /** Returns the names of all members that have one, keyed by peer id. */
   names(): Map<string, string> {
     const named = this.records.filter(({ peerId, name }) => name !== '' && this.isMember(peerId))
     return new Map(named.map(({ peerId, name }) => [peerId, name]))
   }
 
-  /** The peer ids of a member and, if it is a host, of its disk members. */
+  /** Returns the peer id of a member, followed by those of its disk members if it is a host. */
   withDisks(peerId: string): string[] {
     return [peerId, ...diskMembersOf(this.records, peerId).map((disk) => disk.peerId)]
   }
 
-  /** Undefined if the peer has no record, or one of another incarnation. */
+  /**
+   * Returns the record for a Raft id, or undefined if the peer has no record or its record is for a
+   * different incarnation.
+   */
   recordOf(id: NodeId): NodeRecord | undefined {
     const record = this.#records.get(peerOf(id))
     return record !== undefined && nodeIdOf(record.peerId, record.incarnation) === id
@@ -87,7 +106,7 @@ export class ClusterMembers {
       : undefined
   }
 
-  /** The multiaddrs of a member, without its peer id. */
+  /** Returns the multiaddrs of a member, without its peer id. */
   addressesOf(id: NodeId): readonly string[] {
     const peerId = peerOf(id)
     const record = this.#records.get(peerId)
@@ -95,13 +114,16 @@ export class ClusterMembers {
     return [...new Set([...(record?.addrs ?? []), ...named])]
   }
 
-  /** All members with their addresses. */
+  /** Returns all members of the Raft configuration with their addresses. */
   addresses(): MemberAddress[] {
     const { voters, learners } = this.#configuration
     return [...voters, ...learners].map((nodeId) => ({ nodeId, addrs: this.addressesOf(nodeId) }))
   }
 
-  /** All other members that this node knows, including those that only another member has named. */
+  /**
+   * Returns all other members that this node knows of, including those that it has only learned
+   * about from another member.
+   */
   known(): MemberAddress[] {
     const ids = new Map(this.addresses().map((member) => [peerOf(member.nodeId), member]))
     for (const [peerId, member] of this.#namedByOthers) {
@@ -111,30 +133,42 @@ export class ClusterMembers {
     return [...ids.values()]
   }
 
+  /** Replaces the Raft configuration and notifies the listeners. */
   setConfiguration(configuration: Configuration): void {
     this.#configuration = configuration
     this.#changed()
   }
 
+  /** Replaces all node records and notifies the listeners. */
   setRecords(records: readonly NodeRecord[]): void {
     this.#records = new Map(records.map((record) => [record.peerId, record]))
     this.#changed()
   }
 
-  /** Sets the members that another member named. An empty list removes them. */
+  /**
+   * Replaces the list of members that this node learned about from another member. An empty list
+   * clears it.
+   */
   setNamedByOthers(members: readonly MemberAddress[]): void {
     this.#namedByOthers = new Map(members.map((member) => [peerOf(member.nodeId), member]))
     this.#changed()
   }
 
-  /** Called for a new membership. Deletes everything about the former one. */
+  /**
+   * Forgets the previous cluster's members and starts over with `others`. Call this when the node
+   * switches to a new membership.
+   */
   reset(others: readonly MemberAddress[]): void {
     this.#configuration = { voters: [], learners: [] }
     this.#records.clear()
     this.setNamedByOthers(others)
   }
 
-  /** The listener runs after every change. @returns removes the listener */
+  /**
+   * Registers a listener that is called after every change to the members.
+   *
+   * @returns a function that removes the listener
+   */
   onChange(listener: () => void): () => void {
     this.#listeners.add(listener)
     return () => void this.#listeners.delete(listener)
@@ -150,10 +184,12 @@ export class ClusterMembers {
   }
 
   /**
-   * Finds a member by its peer id, by an unambiguous prefix of at least 6 characters, or by its name.
+   * Finds a member by its name, its peer id, or an unambiguous prefix of that id with at least 6
+   * characters.
    *
-   * @param options.withRemoved also finds former members
-   * @throws NOT_FOUND if there is none, INVALID_ARGUMENT if several match
+   * @param options.withRemoved if true, former members are found too
+   * @throws NOT_FOUND if no member matches
+   * @throws INVALID_ARGUMENT if several members match
    */
   resolve(text: string, { withRemoved = false } = {}): NodeRecord {
     const candidates = this.records.filter(({ state }) => withRemoved || state !== 'removed')

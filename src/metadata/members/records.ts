@@ -1,4 +1,7 @@
-/** Keys of the cluster's records in the replicated state, and functions that read them. */
+/**
+ * Keys of the cluster, node and invitation records in the replicated state, and functions that read
+ * them.
+ */
 
 import type { AbortOptions } from '../../base/index.js'
 import * as wire from '../../wire/state/messages.js'
@@ -22,7 +25,7 @@ const FORMER_MAX = 256
 
 export type MemberId = Pick<NodeRecord, 'peerId' | 'incarnation'>
 
-/** The ids of a cluster's predecessors. Only the newest are kept. */
+/** Appends `id` to the list of a cluster's predecessors, keeping only the most recent 256. */
 export function withFormer(formerIds: readonly string[], id: string): string[] {
   return [...formerIds, id].slice(-FORMER_MAX)
 }
@@ -32,31 +35,40 @@ const INVITATIONS = PREFIX.invitations
 
 export const CLUSTER_KEY = keyOf(PREFIX.meta, 'cluster')
 
+/** Returns the key of a node's record in the replicated state. */
 export function nodeKey(peerId: string): KeyText {
   return keyOf(NODES, peerId)
 }
 
+/** Returns the key of an invitation's record in the replicated state. */
 export function invitationKey(id: string): KeyText {
   return keyOf(INVITATIONS, id)
 }
 
-/** Of the keys that say who belongs to the cluster. */
+/** Prefixes of the keys that determine who belongs to the cluster. */
 export const CLUSTER_PREFIXES = [NODES, CLUSTER_KEY]
 
-/** Undefined until the command that creates the cluster was applied. */
+/**
+ * Returns the cluster record, or undefined if the command that creates the cluster has not been
+ * applied yet.
+ */
 export function readCluster(view: Getter): ClusterRecord | undefined {
   return view.get(CLUSTER_KEY)?.record(CLUSTER_RECORD)
 }
 
+/** Returns the record of a current or former member, or undefined if the peer has none. */
 export function readNode(view: Getter, peerId: string): NodeRecord | undefined {
   return view.get(nodeKey(peerId))?.record(NODE_RECORDS)
 }
 
+/**
+ * Returns the invitation with the given id, even if it has expired, or undefined if there is none.
+ */
 export function readInvitation(view: Getter, id: string): InvitationRecord | undefined {
   return view.get(invitationKey(id))?.record(INVITATION_RECORDS)
 }
 
-/** The record of a node that has just joined. */
+/** Creates the record for a node that has just joined. */
 export function newNode(
   described: Pick<NodeRecord, 'peerId' | 'incarnation' | 'name' | 'zone' | 'addrs'>,
   timeMs: number,
@@ -77,12 +89,15 @@ export function newNode(
   }
 }
 
-/** Whether the leader has not observed the node since it was admitted. */
+/**
+ * Checks whether a node still has the state that it was admitted with, meaning that the leader has
+ * not yet recorded any observation of it.
+ */
 export function isUnseen({ state, stateSinceMs, joinedAtMs }: NodeRecord): boolean {
   return state === 'online' && stateSinceMs === joinedAtMs
 }
 
-/** All nodes, including removed ones, in the order of their peer ids. */
+/** Lists all node records, including those of removed nodes, sorted by peer id. */
 export async function listNodes(view: View, options?: AbortOptions): Promise<NodeRecord[]> {
   const nodes: NodeRecord[] = []
   for await (const page of view.range(rangeOf(NODES), options)) {
@@ -91,6 +106,7 @@ export async function listNodes(view: View, options?: AbortOptions): Promise<Nod
   return nodes
 }
 
+/** Lists all stored invitations, including expired and used-up ones, sorted by id. */
 export async function listInvitations(
   view: View,
   options?: AbortOptions,
@@ -104,7 +120,7 @@ export async function listInvitations(
   return invitations
 }
 
-/** A node as the audit log names it: `alice (12D3KooW…)`. */
+/** Formats a node for the audit log, for example `alice (12D3KooW…)`. */
 export function nodeText(state: Getter, peerId: string): string {
   const name = readNode(state, peerId)?.name
   return name ? `${name} (${peerId})` : peerId

@@ -1,4 +1,4 @@
-/** Types of the cluster: its replicated records, and the results of commands for users. */
+/** Types for the cluster's replicated records and for the results of its user-facing operations. */
 
 import type { NodeId } from '../../raft/index.js'
 import type { NodeKind, NodeState, WantedRole } from '../../wire/state/types.js'
@@ -7,29 +7,35 @@ export type MemberRole = 'voter' | 'learner'
 
 export const NODE_KINDS = ['full-time', 'part-time', 'witness'] as const
 
-/** Each contains the ones before it. */
+/**
+ * The scopes of revocation for a removed node, from narrowest to widest. Each one includes those
+ * before it.
+ */
 export const REVOCATIONS = ['invitations', 'owner', 'everything'] as const
 
-/** Something that gives access to the cluster. `user` stands for the password and the passkeys of a user. */
+/**
+ * A credential that grants access to the cluster. The kind `user` stands for a user's password and
+ * passkeys.
+ */
 export interface ListedCredential {
   kind: 'invitation' | 'token' | 'link' | 's3-key' | 'user' | 'public-bucket'
-  /** Of a user, the name. Of a bucket, the path. */
+  /** Id of the credential. For a user it is the name, and for a bucket it is the path. */
   id: string
-  /** For people: whose it is, and what it allows. */
+  /** Human-readable description of who owns the credential and what it allows. */
   description: string
 }
 
-/** The new values for the record of a node. Fields that are missing stay unchanged. */
+/** New values for a node's record. Omitted fields are left unchanged. */
 export interface NodeChanges {
   kind?: NodeKind
   capacityBytes?: number
-  /** Empty: the name in the node's own settings. */
+  /** The new name. An empty string reverts to the name in the node's own settings. */
   name?: string
-  /** Empty: the zone in the node's own settings. */
+  /** The new zone. An empty string reverts to the zone in the node's own settings. */
   zone?: string
 }
 
-/** A member as `cluster status` shows it. */
+/** A member as shown by `cluster status`. */
 export interface ClusterMember {
   peerId: string
   nodeId: NodeId
@@ -39,11 +45,17 @@ export interface ClusterMember {
   role: MemberRole
   state: NodeState | 'leaving'
   wantedRole: WantedRole
-  /** For a disk member: the peer id of its machine's host. */
+  /** Peer id of the host on this member's machine. It is set only for a disk member. */
   machine?: string
-  /** The member's own answer, or the index that the leader knows. Undefined if neither is known. */
+  /**
+   * The applied log index that the member reported, or else the index that the leader knows it has.
+   * Undefined if neither is known.
+   */
   appliedIndex: number | undefined
-  /** Milliseconds since the leader heard from the member. Undefined if the leader didn't answer. */
+  /**
+   * Milliseconds since the leader last heard from the member, or undefined if the leader didn't
+   * respond.
+   */
   lastHeardMs: number | undefined
 }
 
@@ -52,22 +64,25 @@ export interface ClusterStatus {
   mode: string
   peerId: string
   nodeId: NodeId
-  /** `removed` means that this node was removed from its cluster and has no leader. */
+  /** This node's role. `removed` means that it was removed from its cluster and has no leader. */
   role: MemberRole | 'removed'
-  /** The peer id of the leader. Undefined if there is none. */
+  /** Peer id of the leader, or undefined if there is none. */
   leader: string | undefined
   term: number
   commitIndex: number
   appliedIndex: number
   members: readonly ClusterMember[]
-  /** Problems and risks that a user should know, for example a lost quorum or an unfinished import. */
+  /**
+   * Problems and risks that the user should know about, such as a lost quorum or an unfinished
+   * import.
+   */
   warnings: readonly ClusterWarning[]
 }
 
 export interface ClusterWarning {
   message: string
   hint: string
-  /** Whether it makes this node unhealthy. */
+  /** True if the warning means that this node is unhealthy. */
   problem: boolean
 }
 
@@ -80,34 +95,37 @@ export interface Invitation {
 
 export interface JoinOutcome {
   clusterId: string
-  /** Whether this node has everything that was committed when it joined. */
+  /** True if this node has received everything that was committed when it joined. */
   caughtUp: boolean
-  /** The number of imported files. */
+  /** Number of files that were imported into the cluster. */
   imported: number
-  /** The path where this node's former state is kept. Empty if there was none. */
+  /** Path where this node's previous state is kept, or an empty string if there was none. */
   keptAside: string
 }
 
 export interface LeaveOutcome {
-  /** False if the node stays because it has the only copies of files and `force` was not set. */
+  /**
+   * True if the node has left. False if it stayed because it has the only copy of some files and
+   * `force` was not set.
+   */
   left: boolean
-  /** The id of the new cluster of one. Empty if the node stays. */
+  /** Id of the node's new single-node cluster, or an empty string if the node stayed. */
   clusterId: string
   leftClusterId: string
   keptAside: string
-  /** The number of files in the former cluster whose only copies are on this node. */
+  /** Number of files in the former cluster that are stored only on this node. */
   onlyCopies: number
-  /** Paths of some of these files. */
+  /** Paths of a few of the files that are stored only on this node. */
   examples: readonly string[]
-  /** The names of the vaults that are folders of the node. */
+  /** Names of the vaults that are stored in folders on this node. */
   folderVaults?: readonly string[]
 }
 
 export interface MemberOutcome {
   peerId: string
-  /** Empty if the node is no longer a member. */
+  /** The member's role, or an empty string if the node is no longer a member. */
   role: MemberRole | ''
-  /** The number of contents whose only copies are on this node. Set when it was removed. */
+  /** Number of files that are stored only on this member. It is set when the member is removed. */
   onlyCopies: number
 }
 
@@ -115,19 +133,19 @@ export interface RecoverOutcome {
   clusterId: string
   formerClusterId: string
   keptAside: string
-  /** Peer ids of the members that are no longer part of the cluster. They may join again. */
+  /** Peer ids of the members that are no longer part of the cluster. They can rejoin later. */
   lost: readonly string[]
   warnings: readonly string[]
 }
 
 export interface RebuildOutcome {
   clusterId: string
-  /** The block whose state was restored. */
+  /** Height of the history block whose state was restored. */
   height: number
   timeMs: number
   files: number
   folders: number
   links: number
-  /** The path where this node's former state is kept. */
+  /** Path where this node's previous state is kept. */
   keptAside: string
 }

@@ -1,6 +1,7 @@
 /**
- * Lets a node plan a put on its own replica, which may be behind. The item names the rules that the node has seen, and
- * the commit refuses it if they have changed. Pure.
+ * Optimistic validation that lets a node plan a put against its own, possibly stale, replica. The
+ * put item carries a hash of the rules that the node saw, and the commit rejects the item if those
+ * rules have changed. Pure.
  */
 
 import { sha256 } from '../../content/index.js'
@@ -17,11 +18,13 @@ import { readDirectory, readEntry } from './records.js'
 import { type DirectoryId, ROOT_DIRECTORY } from './types.js'
 
 /**
- * A hash of the rules for new objects in a folder that the commit can't apply by itself: whether the bucket exists, its
- * default retention, its versioning, and the copies that the policy asks for. Rights, quotas and conditions are not part
- * of it, because every commit checks them.
+ * Returns a hash of those rules for new objects in a folder that the commit cannot apply by itself:
+ * whether the bucket exists, its default retention, its versioning state, and the redundancy that
+ * the storage policy requires. Permissions, quotas and preconditions are excluded, because every
+ * commit checks them anyway.
  *
- * @param folder the names from the root, beginning with the bucket. Folders at its end may be missing
+ * @param folder the path components from the root, starting with the bucket. Trailing folders do
+ *   not have to exist
  */
 export function basisOf(state: Getter, folder: readonly string[]): Uint8Array {
   const ids: DirectoryId[] = [ROOT_DIRECTORY]
@@ -31,7 +34,7 @@ export function basisOf(state: Getter, folder: readonly string[]): Uint8Array {
     ids.push(entry.directoryId)
   }
   const [top = ''] = folder
-  // A bucket with keys of its own hides the folder with the same name.
+  // A native S3 bucket shadows the top-level folder with the same name.
   const isHidden = !isBucketName(top) && readEntry(state, ROOT_DIRECTORY, s3BucketName(top))
   const bucket = ids.length === 1 || isHidden ? undefined : readDirectory(state, ids[1]!)
   const settings = [S3_LOCK_ATTRIBUTE, S3_VERSIONS_ATTRIBUTE].map((name) =>

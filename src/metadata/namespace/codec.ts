@@ -1,4 +1,7 @@
-/** The records of the namespace. `protos/dps/state/v1/namespace.proto` describes their fields. */
+/**
+ * Codecs for the namespace records. Their fields are documented in
+ * `protos/dps/state/v1/namespace.proto`.
+ */
 
 import { ObjectDetails } from '../../wire/metadata/buckets.js'
 import * as wire from '../../wire/state/messages.js'
@@ -9,17 +12,17 @@ export const ENTRIES = recordCodec('an entry', wire.NamespaceEntry)
 
 export const DIRECTORIES = recordCodec('a directory', wire.DirectoryRecord)
 
-/** Where a file or symlink is that has moved. */
+/** Codec for the current location of a file or symlink that has been moved. */
 export const POSITIONS = recordCodec('a position', wire.EntryName)
 
 export const TRANSACTIONS = recordCodec('a transaction', wire.TransactionRecord)
 
 export const PAST_VERSIONS = recordCodec('a past version', wire.PastVersion)
 
-/** The policies of folders, by directory id. */
+/** Codec for the map from directory ids to their storage policies. */
 export const FOLDER_POLICIES = recordCodec('the policies of folders', wire.FolderPolicies)
 
-/** The log index of the command that changed the policy of a folder. */
+/** Codec for the log index of the command that changed a folder's storage policy. */
 export const CHANGED_FOLDER = recordCodec('a changed folder', wire.Counter)
 
 const IDS = recordCodec('the folders with quotas', wire.Numbers)
@@ -32,15 +35,18 @@ export const QUOTA_FOLDERS: RecordCodec<ReadonlySet<DirectoryId>> = {
 
 export const QUOTA = recordCodec('a quota', wire.FolderQuota)
 
-/** Milliseconds for which past versions are kept. */
+/** Codec for the undo window: the time, in milliseconds, for which past versions are kept. */
 export const UNDO_WINDOW = recordCodec('the undo window', wire.Counter)
 
-/** One number for each of some folders. */
+/** Codec for a map from directory ids to numbers, such as per-folder undo windows. */
 export const FOLDER_NUMBERS = recordCodec('the numbers of folders', wire.FolderNumbers)
 
 export const TOTALS = recordCodec('the totals', wire.NamespaceTotals)
 
-/** Reads the lock in the details of an object. All members must come to the same result, so malformed details have none. */
+/**
+ * Decodes the Object Lock settings from an object's S3 details. Malformed details are treated as
+ * unlocked instead of throwing, because all members must compute the same result.
+ */
 export function decodeLock(
   details: Uint8Array,
 ): Pick<ObjectDetails, 'lockMode' | 'retainUntilMs' | 'retainDays' | 'legalHold'> {

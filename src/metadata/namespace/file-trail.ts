@@ -1,22 +1,26 @@
-/** Tells to which file a past version belongs today, after renames. */
+/** Tracks files across renames to determine which file a past version now belongs to. */
 
 import type { EntryName, PastVersion } from '../../wire/state/types.js'
 import type { Getter } from '../machine/index.js'
 import { positionOf } from './records.js'
 import type { NamespaceId } from './types.js'
 
-/** The file that has a past version: where it is now, or where it has ended. */
+/** The file that a past version belongs to, at its current location or where it was removed. */
 export interface VersionOwner extends EntryName {
   readonly id: NamespaceId
-  /** The last path that a past version knows. For positions whose directory is gone. */
+  /**
+   * The last path recorded in a past version. It serves as a fallback if the file's directory no
+   * longer exists.
+   */
   readonly path: string
-  /** Whether the file still exists, also in a removed folder. */
+  /** Whether the file still exists, even if only inside a removed folder. */
   readonly exists: boolean
 }
 
 /**
- * A version belongs to the file with its id. A file that is moved over another one inherits that file's versions, because
- * editors save in this way.
+ * Resolves past versions to the files that they belong to. A version belongs to the file with the
+ * same id. A file that is moved over another file inherits that file's versions, because this is
+ * how many editors save.
  */
 export class FileTrail {
   readonly #state: Getter
@@ -26,7 +30,10 @@ export class FileTrail {
     this.#state = state
   }
 
-  /** Pass the newest version first: only later versions tell where a file has ended. */
+  /**
+   * Returns the file that a version belongs to. Pass versions from newest to oldest, because only
+   * later versions show where a file was removed.
+   */
   ownerOf(version: PastVersion): VersionOwner {
     const { entry, heirId, directoryId, name, path } = version
     if (entry.kind === 'directory') {

@@ -1,6 +1,6 @@
 /**
- * Finds the policy of a folder. A file with the policy `default` is stored as its folder says: with the policy of the
- * nearest folder above it that has one. Pure.
+ * Resolves the storage policy of a folder. A file with the policy `default` inherits the policy of
+ * the nearest ancestor folder that has one. Pure.
  */
 
 import type { Getter } from '../machine/index.js'
@@ -9,12 +9,16 @@ import { FOLDER_POLICIES_KEY } from './keys.js'
 import { DETACHED, type NamespaceTree, readDirectory } from './records.js'
 import { type DirectoryId, type FileEntry, ROOT_DIRECTORY } from './types.js'
 
-/** The policy that stands for the policy of the folder, and for three copies if no folder has one. */
+/**
+ * The policy name that means "inherit from the folder". If no ancestor has a policy, it means three
+ * copies.
+ */
 export const DEFAULT_POLICY = 'default'
 
 /**
- * In a put, stands for the policy that the replaced file has at the commit. A writer can't safely name that policy,
- * because a change of the policy gives the file no new version.
+ * Placeholder policy for a put, meaning "keep whatever policy the replaced file has at commit
+ * time". A writer cannot safely name that policy itself, because changing a file's policy does not
+ * change its version.
  */
 export const SAME_POLICY = ''
 
@@ -22,10 +26,17 @@ export const NO_POLICIES: ReadonlyMap<DirectoryId, string> = new Map()
 
 export interface FolderPolicy {
   policy: string
-  /** The folder that has it. Undefined if no folder above has a policy. */
+  /**
+   * The folder on which the policy is set, or undefined if neither the folder nor any ancestor has
+   * one.
+   */
   from: DirectoryId | undefined
 }
 
+/**
+ * Returns the policy of the nearest folder that has one, starting at `id` and walking up to the
+ * root. Falls back to `default`.
+ */
 export function nearestPolicy(
   policies: ReadonlyMap<DirectoryId, string>,
   tree: Pick<NamespaceTree, 'directory'>,
@@ -40,12 +51,15 @@ export function nearestPolicy(
   return { policy: DEFAULT_POLICY, from: undefined }
 }
 
-/** The folders that have a policy of their own. */
+/**
+ * Returns the folders that have their own storage policy, as a map from directory id to policy
+ * name.
+ */
 export function folderPolicies(state: Getter): ReadonlyMap<DirectoryId, string> {
   return state.get(FOLDER_POLICIES_KEY)?.record(FOLDER_POLICIES) ?? NO_POLICIES
 }
 
-/** The policy that new files in this folder get. */
+/** Returns the storage policy that new files in this folder inherit. */
 export function folderPolicy(state: Getter, id: DirectoryId): FolderPolicy {
   return nearestPolicy(
     folderPolicies(state),
@@ -54,7 +68,7 @@ export function folderPolicy(state: Getter, id: DirectoryId): FolderPolicy {
   )
 }
 
-/** Whether a file follows the policy of its folder. */
+/** Checks whether a file inherits its storage policy from its folder. */
 export function inheritsPolicy({
   policy,
   isInherited = false,
@@ -62,7 +76,10 @@ export function inheritsPolicy({
   return isInherited || policy === DEFAULT_POLICY
 }
 
-/** The policy that was set for this file. `default` if it follows its folder, or is no file. */
+/**
+ * Returns the storage policy set directly on a file, or `default` if the file inherits its policy
+ * or the entry is not a file.
+ */
 export function ownPolicy(entry: Parameters<typeof inheritsPolicy>[0] | undefined): string {
   return entry?.policy === undefined || inheritsPolicy(entry) ? DEFAULT_POLICY : entry.policy
 }

@@ -1,24 +1,28 @@
-/** Sizes of folders for a listing, from the counters of usage. Sealed states lack these, so their entries are added up. */
+/**
+ * Computes folder sizes for directory listings. The current state has usage counters for this.
+ * Sealed states do not, so their entries have to be added up.
+ */
 import { type AbortOptions, toDpsError } from '../../base/index.js'
 import type { View } from '../machine/index.js'
 import { listEntries } from './reads.js'
 import type { DirectoryId } from './types.js'
 import { usageOf } from './usage.js'
 
-/** Entries read for one folder at most. */
+/** Maximum number of entries to read when computing the size of one folder. */
 const FOLDER_ENTRIES_MAX = 10_000
-/** Entries read for all folders of one listing at most. */
+/** Maximum number of entries to read across all folders in one listing. */
 const LISTING_ENTRIES_MAX = 200_000
 
 export interface FolderSize {
   sizeBytes: number
-  /** True when a limit ended the count, so the folder holds at least `sizeBytes`. */
+  /** True if counting stopped at a limit, in which case `sizeBytes` is a lower bound. */
   sizeIsPartial: boolean
 }
 
 /**
- * Adds up the sizes of the files below folders. Calls may run at the same time. Without `hasUsage`, one call reads at most
- * `folderEntriesMax` entries, and all calls together at most `listingEntriesMax`. Beyond that, a size is partial.
+ * Computes the recursive size of folders. Calls may run concurrently. With `hasUsage`, sizes come
+ * from the usage counters. Otherwise, one call reads at most `folderEntriesMax` entries and all
+ * calls together at most `listingEntriesMax`, after which sizes are partial.
  */
 export class FolderSizes {
   readonly #view: View
@@ -40,20 +44,21 @@ export class FolderSizes {
     this.#left = listingEntriesMax
   }
 
+  /** Returns the total size of the files in a folder and its subfolders. */
   async below(folder: DirectoryId, options: AbortOptions = {}): Promise<FolderSize> {
     if (this.#hasUsage)
       return { sizeBytes: usageOf(this.#view, folder).files.bytes, sizeIsPartial: false }
     let sizeBytes = 0
     let left = Math.min(this.#folderMax, this.#left)
-    // Not with `walkEntries`, because its pages could be larger than the limits.
+    // `walkEntries` is not used here, because its pages could exceed the limits.
     const todo = [folder]
     for (let id = todo.pop(); id !== undefined; id = todo.pop()) {
       if (Math.min(left, this.#left) <= 0) return { sizeBytes, sizeIsPartial: true }
-      // The folder itself counts too: reading an empty one is also work.
+      // The folder itself counts too, because reading an empty folder also takes work.
       left--
       this.#left--
       try {
-        // One entry more than allowed shows whether there are more.
+        // Reading one entry beyond the limit reveals whether there are more.
         const listing = { ...options, limit: left + 1 }
         for await (const page of listEntries(this.#view, id, listing)) {
           for (const entry of page) {
@@ -65,7 +70,7 @@ export class FolderSizes {
           }
         }
       } catch (error) {
-        // Removed since it was listed.
+        // The folder was removed after it was listed.
         if (toDpsError(error).code !== 'NOT_FOUND') throw error
       }
     }

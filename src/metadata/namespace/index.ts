@@ -1,4 +1,7 @@
-/** The tree of names that refer to contents, with past versions, quotas and pins. */
+/**
+ * The namespace: the directory tree that maps paths to file content, along with past versions,
+ * quotas and pins.
+ */
 
 export type {
   Attributes,

@@ -1,37 +1,51 @@
 /**
- * Most protocols know no owners or modes. A command leaves them open, and the state machine takes them from the entry that
- * is replaced, or from the folder. Pure.
+ * Determines the owner and mode of new entries. Most protocols have no concept of either, so a
+ * command can leave them unset. The state machine then takes them from the replaced entry or the
+ * parent folder. Pure.
  */
 import type { Attributes, NamespaceEntry } from '../../wire/state/types.js'
 
-/** As a `uid` or `gid` in a command: that of the replaced entry, or else of the folder. `chown` has the same number for "none". */
+/**
+ * Placeholder `uid` or `gid` in a command, meaning "inherit from the replaced entry, or else from
+ * the folder". `chown` uses the same value for "unspecified".
+ */
 const UNSET_ID = 0xffff_ffff
-/** A bit of `mode` in a command: a replaced file keeps its own mode. A new entry adds the group's rights from its folder. */
+/**
+ * Flag in a command's `mode` that applies the mode only to new entries. A replaced file keeps its
+ * existing mode, and a new entry in a set-group-id folder also inherits the folder's group write
+ * permission.
+ */
 const MODE_IF_NEW = 0o10000
-/** A bit of `mode` in a command: a replaced entry keeps its own `uid` and `gid`. A folder may pass on its group. */
+/**
+ * Flag in a command's `mode` that applies `uid` and `gid` only to new entries. A replaced entry
+ * keeps its existing owner, and a set-group-id folder passes on its group.
+ */
 export const OWNER_IF_NEW = 0o20000
 
 const PERMISSIONS = 0o7777
 const SET_USER = 0o4000
 const SET_GROUP = 0o2000
 const GROUP_WRITE = 0o020
-/** Its owner may write it, and its group may read it. */
+/** Mode bits for owner write and group read permission. */
 const SHARED = 0o240
 const GROUP_EXECUTE = 0o010
 
 const NEW_MODES = { file: 0o644 | MODE_IF_NEW, directory: 0o755 | MODE_IF_NEW, symlink: 0o777 }
 
-/** Attributes for a command whose caller has named neither an owner nor a mode. See {@link resolveAttributes}. */
+/**
+ * Returns placeholder attributes for a command whose caller specified neither an owner nor a mode.
+ * See {@link resolveAttributes}.
+ */
 export function unsetAttributes(kind: NamespaceEntry['kind'], mtimeNs: bigint): Attributes {
   return { mode: NEW_MODES[kind], uid: UNSET_ID, gid: UNSET_ID, mtimeNs }
 }
 
 /**
- * Returns the attributes that a new entry gets. Fields that the command leaves open come from the replaced entry, or
- * else from the folder.
+ * Returns the attributes for a new entry. Fields that the command leaves unset are taken from the
+ * replaced entry, or else from the parent folder.
  *
- * @param given the attributes in a command
- * @param replaced those of the entry of the same kind that is at its place
+ * @param given the attributes in the command
+ * @param replaced the attributes of the entry being replaced, if it is of the same kind
  */
 export function resolveAttributes(
   kind: NamespaceEntry['kind'],
@@ -58,7 +72,10 @@ export function resolveAttributes(
   return user ? { mode, uid, gid, mtimeNs, user } : { mode, uid, gid, mtimeNs }
 }
 
-/** A copy with a new name has the attributes of its source. In a folder with the set-group-id bit, it also belongs to that group. */
+/**
+ * Returns the attributes for a copy under a new name. The copy keeps the source's attributes,
+ * except that it inherits the group of a set-group-id folder.
+ */
 export function copiedAttributes(
   kind: NamespaceEntry['kind'],
   source: Attributes,
@@ -69,12 +86,18 @@ export function copiedAttributes(
   return resolveAttributes(kind, given, folder)
 }
 
-/** The attributes of a file whose bytes are replaced by those of another one. */
+/**
+ * Returns the attributes for a file that is overwritten by a copy: its existing ones, with a new
+ * mtime and without set-id privileges.
+ */
 export function keptAttributes(mtimeNs: bigint, replaced: Attributes): Attributes {
   return { ...replaced, mode: withoutPrivileges(replaced.mode), mtimeNs }
 }
 
-/** New bytes must not run with the rights of the owner, as after a `write` on Linux. */
+/**
+ * Clears the set-user-id and set-group-id privileges, as Linux does on `write`, so that new content
+ * cannot run with the owner's rights.
+ */
 function withoutPrivileges(mode: number): number {
   return mode & ~(mode & GROUP_EXECUTE ? SET_USER | SET_GROUP : SET_USER)
 }

@@ -1,59 +1,108 @@
-/** Limits for the names and commands of the namespace. */
+/** Limits on names and commands in the namespace. */
 
-/** Linux's NAME_MAX, so that a mount can show every name. */
+/**
+ * Maximum length of a name, in bytes. It matches Linux's NAME_MAX, so that a mount can show every
+ * name.
+ */
 export const NAME_BYTES_MAX = 255
-/** The most names that fit into Linux's PATH_MAX, with one character each. */
+/**
+ * Maximum number of components in a path. This is how many one-character names fit into Linux's
+ * PATH_MAX.
+ */
 export const NAMES_MAX = 2048
-/** The most levels of folders. Commands walk from their entries to the root, so this limits the work for one entry. */
+/**
+ * Maximum folder nesting depth. Commands walk from an entry up to the root, so this bounds the work
+ * per entry.
+ */
 export const DEPTH_MAX = NAMES_MAX
-/** Linux's PATH_MAX. */
+/** Maximum length of a symlink target, in bytes. It matches Linux's PATH_MAX. */
 export const TARGET_BYTES_MAX = 4096
 export const POLICY_BYTES_MAX = 64
-/** Enough for the metadata and tags that S3 allows: 2 KiB, and 10 tags of 384 characters. */
+/**
+ * Maximum size of an object's S3 details, in bytes. This is enough for what S3 allows: 2 KiB of
+ * metadata and 10 tags of 384 characters.
+ */
 export const DETAILS_BYTES_MAX = 16 * 1024
 
-/** A command begins no further item after so many lookups of folders and entries. */
+/**
+ * Maximum number of folder and entry lookups per command. Once it is reached, the command does not
+ * start another item.
+ */
 export const COMMAND_LOOKUPS_MAX = 1_500_000
-/** Walks build paths, so a name counts as one more lookup for so many characters. */
+/**
+ * Number of characters in a folder name that count as one extra lookup, because walking up the tree
+ * builds path strings.
+ */
 export const NAME_CHARS_PER_LOOKUP = 32
-/** The most items of one command. Limits the time to apply it and the size of its log entry. */
+/**
+ * Maximum number of items in one `put` command. This bounds the time to apply it and the size of
+ * its log entry.
+ */
 export const PUT_ITEMS_MAX = 1024
-/** The limit for all items of one command: a quarter of the limit for a log entry. */
+/**
+ * Maximum encoded size of all items in one `put` command, in bytes. It is a quarter of the maximum
+ * log entry size.
+ */
 export const PUT_BYTES_MAX = 256 * 1024
-/** The most entries that one command copies. */
+/** Maximum number of entries that one command can copy. */
 export const COPY_ITEMS_MAX = 512
-/** Folders with a quota. */
+/** Maximum number of folders with a quota. */
 export const QUOTAS_MAX = 10_000
-/** Each entry takes room on every member, also an empty one. So a quota allows one entry for so many of its bytes. */
+/**
+ * A quota allows one entry per this many bytes of its limit. Entries are limited because even an
+ * empty file takes up metadata space on every member.
+ */
 export const QUOTA_BYTES_PER_ENTRY = 4096
 export const QUOTA_ENTRIES_MIN = 1000
-/** The most folders with a policy of their own: all of them are in one record. */
+/**
+ * Maximum number of folders with their own storage policy. All of them are stored in a single
+ * record.
+ */
 export const FOLDER_POLICIES_MAX = 4096
 export const PRUNE_NAMES_MAX = 512
-/** The most past versions that one command restores or drops. */
+/** Maximum number of past versions that one command can restore or drop. */
 export const PAST_VERSIONS_MAX = 1024
-/** Default time for which past versions are kept. */
+/** Default undo window: how long past versions are kept. */
 export const UNDO_WINDOW_MS = 7 * 24 * 3600 * 1000
 export const UNDO_WINDOW_MS_MAX = 100 * 365 * 24 * 3600 * 1000
-/** Longer than any peer id. */
+/** Maximum length of a change's author, in bytes. It is longer than any peer id. */
 export const AUTHOR_BYTES_MAX = 128
-/** The most entries that one `expire` removes. */
+/** Maximum number of entries that one `expire` command removes. */
 export const EXPIRED_MAX = 512
-/** Stands for a peer id in past versions that have expired. So `undo` on a node doesn't bring them back. */
+/**
+ * Author recorded instead of a peer id when an entry expires, so that running `undo` on a node
+ * doesn't restore expired entries.
+ */
 export const EXPIRY_AUTHOR = 'expiry'
-/** Stands for a peer id when `undo` moves an entry back, so that the next `undo` doesn't move it again. */
+/**
+ * Author recorded instead of a peer id when `undo` moves an entry back, so that the next `undo`
+ * doesn't move it again.
+ */
 export const UNDO_AUTHOR = 'undo'
 export const CLOSE_TRANSACTIONS_MAX = 1024
-/** The longest lease of a transaction. A node that is away for longer has lost its transactions. */
+/** Maximum TTL of a write transaction. A node that is offline for longer loses its transactions. */
 export const TRANSACTION_TTL_MS_MAX = 7 * 24 * 3600 * 1000
-/** The limit for all `user.*` attributes of an entry together, as ext4 has it. They are read with each entry. */
+/**
+ * Maximum total size of an entry's `user.*` attributes, in bytes, as in ext4. They are loaded
+ * whenever the entry is read.
+ */
 export const USER_ATTRIBUTES_BYTES_MAX = 4096
-/** Of one entry, more than ext4 has room for. Each takes some bytes besides its name and value, and the entry must fit into a sealed row. */
+/**
+ * Maximum number of `user.*` attributes per entry, which is more than ext4 can store. A limit is
+ * needed because each attribute has some encoding overhead, and the entry must fit into one row of
+ * a sealed state.
+ */
 export const USER_ATTRIBUTES_MAX = 256
-/** Linux's XATTR_NAME_MAX. */
+/** Maximum length of an attribute name, in bytes. It matches Linux's XATTR_NAME_MAX. */
 export const ATTRIBUTE_NAME_BYTES_MAX = 255
 
-/** The most folders with an undo window of their own. One record lists them, and each removal reads it. */
+/**
+ * Maximum number of folders with their own undo window. They are stored in a single record, which
+ * every removal reads.
+ */
 export const FOLDER_WINDOWS_MAX = 1000
-/** The delete markers that can follow the removal of one object. They are read with its past version. */
+/**
+ * Maximum number of additional delete markers on one removed object. They are loaded along with its
+ * past version.
+ */
 export const LATER_MARKERS_MAX = 1000

@@ -1,6 +1,6 @@
 /**
- * Object Lock of S3: versions of objects that nobody can delete until a certain time, or while they have a legal hold.
- * The lock is a part of the details that S3 keeps about an object. Pure.
+ * S3 Object Lock, which prevents an object version from being deleted before a retention date or
+ * while it is under a legal hold. The lock is stored in the object's S3 details. Pure.
  */
 
 import { DAY_MS, DpsError } from '../../base/index.js'
@@ -14,11 +14,14 @@ import type { DirectoryId } from './types.js'
 export const LOCK_MODES = ['GOVERNANCE', 'COMPLIANCE'] as const
 
 export interface ObjectLock {
-  /** Nobody can end or shorten a lock with the mode `COMPLIANCE`. Empty: no time is set. */
+  /**
+   * The retention mode, or '' if no retention date is set. Nobody can remove or shorten a
+   * `COMPLIANCE` lock.
+   */
   mode: (typeof LOCK_MODES)[number] | ''
-  /** By the time of the cluster. */
+  /** The end of the retention period, according to the cluster clock. */
   untilMs: number
-  /** True: the version can't be deleted until somebody ends the hold. */
+  /** True if a legal hold is set. The version cannot be deleted until the hold is released. */
   hasHold: boolean
 }
 
@@ -32,15 +35,19 @@ function lockOf(entry: NamespaceEntry): ObjectLock {
   return { mode, untilMs: mode === '' ? 0 : untilMs, hasHold: legalHold }
 }
 
-/** Whether nobody may delete the entry now. */
+/**
+ * Checks whether Object Lock currently protects an entry from deletion, through either retention or
+ * a legal hold.
+ */
 export function isLockedEntry(entry: NamespaceEntry, nowMs: number): boolean {
   const { untilMs, hasHold } = lockOf(entry)
   return hasHold || untilMs > nowMs
 }
 
 /**
- * @param mayShorten ends or changes a lock with the mode `GOVERNANCE`
- * @throws PERMISSION_DENIED if the entry would be protected for a shorter time, or in another mode
+ * Checks that a change to an object's lock does not weaken its active retention.
+ * @param mayShorten allows a `GOVERNANCE` lock to be removed or changed
+ * @throws PERMISSION_DENIED if the retention period would be shortened or its mode changed
  */
 export function checkLockChange(
   before: NamespaceEntry,
@@ -54,18 +61,19 @@ export function checkLockChange(
   throw lockedObject()
 }
 
+/** Returns the PERMISSION_DENIED error for a locked object, with the same wording as AWS S3. */
 export function lockedObject(): DpsError {
   return new DpsError('PERMISSION_DENIED', 'Access Denied because object protected by object lock.')
 }
 
-/** Whether this is a bucket whose objects can be locked. */
+/** Checks whether a directory is a bucket with Object Lock enabled. */
 export function hasObjectLock(tree: Pick<NamespaceTree, 'directory'>, id: DirectoryId): boolean {
   return tree.directory(id)?.attributes.user?.has(S3_LOCK_ATTRIBUTE) === true
 }
 
 /**
- * Whether this is the entry of a bucket whose objects can be locked. A command can't list the past versions of a bucket,
- * so it must assume that one of them is locked, also if the bucket has no entries.
+ * Checks whether an entry is a bucket with Object Lock enabled. A command cannot list a bucket's
+ * past versions, so it must assume that one of them is locked, even if the bucket is empty.
  */
 export function isLockedBucket(
   tree: Pick<NamespaceTree, 'directory'>,
@@ -74,6 +82,10 @@ export function isLockedBucket(
   return entry?.kind === 'directory' && hasObjectLock(tree, entry.directoryId)
 }
 
+/**
+ * Returns the PERMISSION_DENIED error for an attempt to rename, replace or remove a bucket with
+ * Object Lock.
+ */
 export function lockedBucket(name: string): DpsError {
   return new DpsError('PERMISSION_DENIED', `${name} is protected by object lock`, {
     hint: "it can't be renamed or replaced; an S3 client can delete it after its last version is deleted",

@@ -1,4 +1,4 @@
-/** Functions that read past versions from a view of the state. */
+/** Reads past versions from a view of the state. */
 
 import type { AbortOptions } from '../../base/index.js'
 import type { PastVersion, Place } from '../../wire/state/types.js'
@@ -33,9 +33,10 @@ import { isKeptVersion, isOnlyMarker, versioningOf } from './versioning.js'
 import { spotAt } from './walk.js'
 
 /**
- * All past versions in pages, in the order in which they ended. Includes those that only the history keeps.
+ * Yields all past versions in pages, in the order in which they were replaced or removed. This
+ * includes versions that are kept only for the history.
  *
- * @param options.from the lowest number
+ * @param options.from the lowest version number to include
  */
 export async function* pastVersions(
   view: View,
@@ -54,7 +55,8 @@ export async function* pastVersions(
 }
 
 /**
- * The past versions of one name in its current folder, the newest first.
+ * Returns the past versions with a given name in the folder that is now at this place, newest
+ * first.
  *
  * @throws NOT_FOUND if the folder doesn't exist
  */
@@ -67,17 +69,20 @@ export async function versionsAt(
   const found: NumberedVersion[] = []
   const range = { ...pastNameRange(directoryId, name), reverse: true, limit }
   for await (const rows of view.range(range, abort)) {
-    // Versions that were dropped after the page was read are left out.
+    // Skip versions that were dropped after the page was read.
     found.push(...rows.flatMap(([key]) => pastVersionOf(view, numberOfPastName(key)) ?? []))
   }
   return found
 }
 
 /**
- * The past versions of one name, and of the files that have or had this name, also from when they had other names. The
- * newest first, with those that only the history keeps. `FileTrail` tells to which file each one belongs.
+ * Returns the past versions related to a path, newest first. These are the versions with that name,
+ * plus all versions of the files that have or once had that name, across renames. Versions kept
+ * only for the history are included. Use `FileTrail` to find out which file each version belongs
+ * to.
  *
- * @param options.limit the search ends when so many were found. It may return more
+ * @param options.limit the search stops once this many versions have been found, but it may return
+ *   more
  * @throws NOT_FOUND if the folder doesn't exist
  */
 export async function versionsAround(
@@ -105,7 +110,7 @@ export async function versionsAround(
   return [...found.values()].sort((a, b) => b.number - a.number)
 }
 
-/** The names in a directory that have past versions, in the order of their bytes. Begins with `from`. */
+/** Yields the names in a directory that have past versions, in byte order, starting at `from`. */
 export async function* pastNames(
   view: View,
   directoryId: DirectoryId,
@@ -119,14 +124,14 @@ export async function* pastNames(
   }
   const { lt } = pastNamesRange(directoryId)
   let { gte } = pastNamesRange(directoryId, from)
-  /** Names that were returned before the search came to them. */
+  /** Names that were yielded before the scan reached their keys. */
   const early = new Set<string>()
   for (;;) {
     const name = await first({ gte, lt })
     if (name === undefined) return
     gte = pastNameRange(directoryId, name).lt
     if (early.delete(name)) continue
-    // In the keys, a slash follows each name. So `a!` is found before `a`.
+    // In the keys, each name is followed by a slash, so `a!` sorts before `a`.
     for (let end = 1; end < name.length; end++) {
       const shorter = name.slice(0, end)
       if (name[end]! >= '/' || early.has(shorter) || isBefore(shorter, from)) continue
@@ -142,19 +147,28 @@ function isBefore(a: string, b: string): boolean {
   return Buffer.compare(Buffer.from(a), Buffer.from(b)) < 0
 }
 
-/** The latest time until which sealed states may need the content of a past version. 0 if they don't. */
+/**
+ * Returns the latest time until which sealed states may need a past version's content, or 0 if none
+ * needs it.
+ */
 export function historyUntilMs(state: Getter, version: PastVersion): number {
   return retainedUntilMs(retainedBlocks(state), retentionOf(state), spanOf(version))
 }
 
-/** Whether only the history still needs a past version, because its own time has passed. */
+/**
+ * Checks whether a past version has outlived its undo window and is now kept only because sealed
+ * states contain it.
+ */
 export function isOnlyForHistory(state: Getter, version: PastVersion, nowMs: number): boolean {
   const isExpired = undoWindows(state).keptUntilMs(version) <= nowMs
   const isOfBucket = isKeptVersion(versioningOf(state, version.directoryId), version)
   return isExpired && !isOfBucket && isRetained(retainedBlocks(state), spanOf(version))
 }
 
-/** Whether a past version may be dropped before its time: no lock and no bucket with versioning keeps it. */
+/**
+ * Checks whether a past version may be dropped before its undo window ends. It may not if it is
+ * protected by a history lock, Object Lock or bucket versioning.
+ */
 export function mayDropEarly(state: Getter, version: PastVersion, nowMs: number): boolean {
   const locked = lockedBlocks(retainedBlocks(state), retentionOf(state))
   if (isRetained(locked, spanOf(version)) || isLockedEntry(version.entry, nowMs)) return false
@@ -166,23 +180,38 @@ export interface PastSpace {
   removed: number
   /** The number of earlier versions of files. */
   replaced: number
-  /** The bytes that would be free without them. Equal files in removed folders may be counted twice. */
+  /**
+   * The number of bytes that deleting these past versions would free. Identical files in removed
+   * folders may be counted twice.
+   */
   sizeBytes: number
-  /** The part of these bytes that sealed states need. */
+  /** The portion of `sizeBytes` that sealed states need. */
   historyBytes: number
-  /** The latest time until which the sealed states need them. 0 if they need none. */
+  /** The latest time until which sealed states need `historyBytes`, or 0 if they need nothing. */
   historyUntilMs: number
-  /** True if the count stopped at a limit. The numbers above then cover only the oldest past versions. */
+  /**
+   * True if counting stopped at a limit. The fields above then cover only the oldest past versions.
+   */
   isPartial: boolean
-  /** All past versions and all that is in removed folders, counted as for a quota. */
+  /**
+   * The number of all past versions and entries in removed folders, counted the same way as for
+   * quotas.
+   */
   totalEntries: number
-  /** The sum of their sizes. Shared bytes count each time, so it is an upper limit for `sizeBytes`. */
+  /**
+   * The total size of those entries. Shared data is counted once per entry, so this is an upper
+   * bound for `sizeBytes`.
+   */
   totalBytes: number
-  /** The part of `totalBytes` that stays only for sealed states. */
+  /** The portion of `totalBytes` that is kept only for sealed states. */
   historyOnlyBytes: number
 }
 
-/** Adds up the contents that only past versions need. Each `status` calls it, so it reads only the oldest ones. The totals are counters. */
+/**
+ * Computes how much space is used only by past versions. Because every `status` call runs this, it
+ * scans only the oldest `versionsMax` versions. The totals come from counters and are always
+ * complete.
+ */
 export async function pastSpace(
   view: View,
   { versionsMax = 1_000, ...abort }: AbortOptions & { versionsMax?: number } = {},
@@ -220,8 +249,9 @@ export async function pastSpace(
 }
 
 /**
- * Returns the share of one past version in the size of its content. Past versions with equal contents divide
- * the size. It is 0 if a current entry needs the content too. A segmented file counts with the segments that only past versions need.
+ * Returns the number of bytes attributable to one past version. Past versions with identical
+ * content split its size evenly, and the result is 0 if a current entry needs the content too. For
+ * a segmented file, only the segments needed exclusively by past versions are counted.
  */
 function shareOf(view: View, { fileId, sizeBytes }: { fileId: Uint8Array; sizeBytes: number }) {
   const content = contentOf(view, fileId)

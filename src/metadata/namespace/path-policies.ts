@@ -1,4 +1,7 @@
-/** Finds the policy of a put, and decides whether peers outside of the cluster may read a content. */
+/**
+ * Resolves the storage policy for a put, and decides whether peers outside the cluster may read a
+ * file.
+ */
 
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, toDpsError } from '../../base/index.js'
@@ -20,33 +23,39 @@ import { type EntryInfo, listEntries, pathAt, statEntry } from './reads.js'
 import { isShown, leadsToScope, type ScopeOptions } from './scope.js'
 import type { DirectoryId } from './types.js'
 
-/** Keeps the answer to `status` small. */
+/** Maximum number of public paths to report, which keeps the `status` response small. */
 const PUBLIC_PATHS_MAX = 100
 const PAGE_ROWS = 128
 
 export interface PublicPaths {
-  /** Folders first, then the files outside of these. */
+  /** The public folders, followed by the public files outside those folders. */
   paths: string[]
   hasMore: boolean
-  /** Whether public files may be in a removed folder, where they stay public. */
+  /** Whether a removed folder may contain public files, which remain public there. */
   hasRemoved: boolean
 }
 
-/** @throws NOT_FOUND if there is no such policy */
+/**
+ * Returns the storage policy with this name.
+ * @throws NOT_FOUND if there is no such policy
+ */
 export function policyOf(view: View, name: string): Policy {
   const policy = policyNamed(view, name)
   if (policy !== undefined) return policy
   throw unknownPolicy(name)
 }
 
-/** The name of the policy that a new file at this place gets. @param policy as the caller has named it */
+/**
+ * Returns the name of the storage policy that a new file at this place would get.
+ * @param policy the policy requested by the caller. `default` resolves to the folder's policy
+ */
 export function policyOfNew(view: View, place: Place, policy = DEFAULT_POLICY): string {
   if (policy !== DEFAULT_POLICY) return policy
   const folder = nearestFolder(view, { ...place, names: place.names.slice(0, -1) })
   return folderPolicy(view, folder.directoryId ?? place.directoryId).policy
 }
 
-/** The folder at a place, or the nearest one above it that exists. */
+/** Returns the folder at a place or, if there is none, the nearest existing ancestor. */
 export function nearestFolder(view: View, { directoryId, names }: Place): EntryInfo {
   for (let depth = names.length; depth > 0; depth--) {
     try {
@@ -59,12 +68,12 @@ export function nearestFolder(view: View, { directoryId, names }: Place): EntryI
   return statEntry(view, { directoryId, names: [] })
 }
 
-/** Whether the content is at a path now, not only among the past versions. */
+/** Checks whether a current file has this CID. Pins and past versions do not count. */
 export function hasPath(view: View, cid: CID): boolean {
   return currentPolicies(view, cid).some((policy) => !isPinPolicy(policy))
 }
 
-/** The policies of the paths and pins that the content has now. */
+/** Returns the storage policies of the current files and pins that refer to this CID. */
 function currentPolicies(view: View, cid: CID): string[] {
   const policies = contentOf(view, cid.bytes)?.policies ?? []
   return policies
@@ -72,15 +81,17 @@ function currentPolicies(view: View, cid: CID): string[] {
     .filter((policy) => !isPastPolicy(policy) && !isSegmentPolicy(policy))
 }
 
-/** Whether the cluster has this content and peers outside of it must not learn about it. */
+/** Checks whether the cluster stores this CID and must hide it from peers outside the cluster. */
 export function isPrivate(view: View, cid: CID): boolean {
   return contentOf(view, cid.bytes) !== undefined && !isPublic(view, cid)
 }
 
 /**
- * Whether the cluster has this content and everybody may read it. Each path of a content has its own policy, and the
- * strictest one applies. So a public path never reveals what another one keeps private. A pin of the cluster counts as
- * public, because the content was published. A content that only past versions have is private.
+ * Checks whether the cluster stores this CID and anyone may read it.
+ *
+ * Each path with this content has its own policy, and the strictest one wins, so a public path
+ * never exposes content that another path keeps private. A cluster pin counts as public, because
+ * the content was published. Content that exists only in past versions is private.
  */
 export function isPublic(view: View, cid: CID): boolean {
   const policies = currentPolicies(view, cid)
@@ -88,7 +99,7 @@ export function isPublic(view: View, cid: CID): boolean {
   return policies.length > 0 && policies.every(isOpen)
 }
 
-/** Whether a file below this folder has a policy that makes it public. Reads all entries. */
+/** Checks whether any file below a folder has a public policy. This may scan the entire subtree. */
 export async function hasPublicFiles(
   view: View,
   folder: DirectoryId | undefined,
@@ -106,7 +117,10 @@ export async function hasPublicFiles(
   return false
 }
 
-/** The folders and files that were given a public policy. With a scope, only those in it or above it. */
+/**
+ * Returns the folders and files that have been assigned a public policy. With a scope, only paths
+ * inside the scope and their ancestors are included.
+ */
 export async function publicPaths(
   view: View,
   { scope, ...options }: AbortOptions & ScopeOptions = {},
@@ -124,7 +138,10 @@ export async function publicPaths(
   return found
 }
 
-/** Passes over the files of a folder that is public itself or outside of the scope. A removed folder stands for its files. */
+/**
+ * Yields the places of public folders and files. Files are skipped if their folder is itself public
+ * or outside the scope. A removed folder is yielded once in place of its files.
+ */
 async function* publicPlaces(
   view: View,
   { scope, ...options }: AbortOptions & ScopeOptions,

@@ -1,4 +1,4 @@
-/** Paths in the cluster's namespace, as users write them. */
+/** Parses and formats user-facing paths in the cluster's namespace. */
 
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, DpsError } from '../../base/index.js'
@@ -10,25 +10,34 @@ import { BUCKET_PATH, pathOfNames } from './bucket-names.js'
 import { pathsNaming } from './reads.js'
 import { ROOT_DIRECTORY } from './types.js'
 
-/** The place of a path, counted from the root. @throws INVALID_ARGUMENT as {@link namesOfPath} does */
+/**
+ * Converts a path to a `Place` relative to the root.
+ * @throws INVALID_ARGUMENT as {@link namesOfPath} does
+ */
 export function placeOf(path: string): Place {
   return { directoryId: ROOT_DIRECTORY, names: namesOfPath(path) }
 }
 
+/** Appends a name to a directory path. Both `/` and the empty string are treated as the root. */
 export function joinPath(directory: string, name: string): string {
   return directory === '/' || directory === '' ? `/${name}` : `${directory}/${name}`
 }
 
-/** Normalizes a path: `/a//b/` becomes `/a/b`. @throws INVALID_ARGUMENT as {@link namesOfPath} does */
+/**
+ * Normalizes a path: `/a//b/` becomes `/a/b`.
+ * @throws INVALID_ARGUMENT as {@link namesOfPath} does
+ */
 export function plainPath(path: string): string {
   return pathOfNames(namesOfPath(path))
 }
 
 /**
- * Returns the paths of the cluster's files that have these contents, by the text of their CIDs. A segment has
- * the paths of its files.
+ * Finds the paths of the files with the given CIDs, and returns them keyed by CID string. The CID
+ * of a segment maps to the paths of the files that contain it.
  *
- * @param options.limit the most paths for each content. The search ends when all have so many. @default all
+ * @param options.limit maximum number of paths per CID. The search stops once every CID has that
+ *   many
+ * @default all
  */
 export async function pathsOf(
   view: View,
@@ -57,9 +66,10 @@ export async function pathsOf(
 }
 
 /**
- * Splits a cluster path into names: `/a/b` into `a` and `b`, and `s3://photos/a/b` into `s3://photos` and `a/b`.
+ * Splits a cluster path into its components: `/a/b` into `a` and `b`, and `s3://photos/a/b` into
+ * `s3://photos` and `a/b`.
  *
- * @throws INVALID_ARGUMENT unless the path begins with a slash or names a bucket
+ * @throws INVALID_ARGUMENT unless the path starts with a slash or refers to a bucket
  */
 export function namesOfPath(path: string): string[] {
   const [, bucket, key] = BUCKET_PATH.exec(path) ?? []

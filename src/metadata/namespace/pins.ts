@@ -1,6 +1,6 @@
 /**
- * Pins that belong to the cluster: published files and folders that it keeps with a policy, whether they have a path
- * or not. Such a pin is a reference to the content, like an entry of the namespace.
+ * Cluster pins: published files and folders that the cluster stores under a policy, whether or not
+ * they have a path. Like a namespace entry, a pin holds a reference to the content.
  */
 
 import type { AbortOptions } from '../../base/index.js'
@@ -19,15 +19,17 @@ import {
 
 export const PINS = recordCodec('a pin', wire.ClusterPin)
 
+/** Returns the state key of the cluster pin for a file id. */
 export function pinKey(fileId: FileId): KeyText {
   return keyOf(PREFIX.pins, fileId)
 }
 
-/** The cluster's pin of a content, if there is one. */
+/** Returns the cluster pin for a file id, or undefined if it is not pinned. */
 export function clusterPinOf(state: Getter, fileId: FileId): ClusterPin | undefined {
   return state.get(pinKey(fileId))?.record(PINS)
 }
 
+/** Yields all cluster pins, each with the file id that it pins. */
 export async function* clusterPins(
   view: View,
   options: AbortOptions = {},

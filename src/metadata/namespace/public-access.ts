@@ -1,6 +1,7 @@
 /**
- * The rights that anybody has in a bucket of S3. They are records of their own, and not attributes of the bucket's folder,
- * because every writer can set those. They end when the folder is renamed or removed.
+ * The permissions that anonymous clients have in an S3 bucket. They are stored as separate records
+ * instead of attributes of the bucket's folder, because any writer can set attributes. They are
+ * revoked when the folder is renamed or removed.
  */
 
 import type { AbortOptions } from '../../base/index.js'
@@ -17,7 +18,10 @@ import {
   type View,
 } from '../machine/index.js'
 
-/** The actions of S3's policies that can be granted. The state has their positions, so add new ones at the end. */
+/**
+ * The S3 policy actions that can be granted. The state stores them by position, so new actions must
+ * be appended.
+ */
 export const PUBLIC_ACTIONS = [
   'GetObject',
   'PutObject',
@@ -36,12 +40,16 @@ export const NO_PUBLIC_ACCESS: PublicAccess = {
   issuers: [],
 }
 
-/** A policy of 20 KiB, which is the limit of AWS, can name about 1,000 resources. */
+/**
+ * Maximum number of grants in a bucket policy. A policy of 20 KiB, the AWS limit, can list about
+ * 1,000 resources.
+ */
 export const GRANTS_MAX = 4096
 
 /**
- * Whether a grant allows an action for a key, or for the prefix of a listing. A longer prefix lists only a part of the same
- * keys, so it is allowed too: `mc anonymous set` names only the shortest one.
+ * Checks whether any grant allows an action on a key or, for listings, on a prefix. Listing a
+ * longer prefix than the granted one is allowed too, because it returns a subset of the same keys,
+ * and `mc anonymous set` grants only the shortest prefix.
  */
 export function isGranted(
   grants: readonly PublicGrant[],
@@ -55,22 +63,28 @@ export function isGranted(
   })
 }
 
-/** The keys or prefixes for which an action is granted. A `*` at the end matches any rest. */
+/** Returns the key patterns for which an action is granted. A trailing `*` matches any suffix. */
 export function patternsOf(grants: readonly PublicGrant[], wanted: PublicAction): string[] {
   return grants.filter(({ action }) => action === wanted).map(({ pattern }) => pattern)
 }
 
-/** @param name of the bucket's entry in the root: `s3://photos` or `photos` */
+/**
+ * Returns the state key of a bucket's public access settings.
+ * @param name the name of the bucket's entry in the root directory: `s3://photos` or `photos`
+ */
 export function publicAccessKey(name: string): KeyText {
   return keyOf(PREFIX.publicAccess, name)
 }
 
-/** The rights that anybody has in a bucket. @param name the name of the bucket's entry in the root */
+/**
+ * Returns a bucket's public access settings, or `NO_PUBLIC_ACCESS` if it has none.
+ * @param name the name of the bucket's entry in the root directory
+ */
 export function publicAccessOf(state: Getter, name: string): PublicAccess {
   return state.get(publicAccessKey(name))?.record(PUBLIC_ACCESS) ?? NO_PUBLIC_ACCESS
 }
 
-/** All buckets with a policy or a public ACL, by the names of their entries. */
+/** Returns the settings of all buckets that have a policy or a public ACL, keyed by entry name. */
 export async function listPublicAccess(
   view: View,
   options: AbortOptions = {},

@@ -1,9 +1,13 @@
-/** Collects items, and sends as many with one command as it may contain. */
+/** Groups put items into batches that each fit into one command. */
 
 import type { PutItem } from '../../wire/state/types.js'
 import { putItemBytesMax } from './commands/items.js'
 import { PUT_BYTES_MAX, PUT_ITEMS_MAX } from './limits.js'
 
+/**
+ * Buffers put items and passes them to `send` in batches of at most `PUT_ITEMS_MAX` items and
+ * `PUT_BYTES_MAX` bytes. Call `flush` after the last item.
+ */
 export class PutBatch {
   readonly #send: (items: readonly PutItem[]) => Promise<void>
   #items: PutItem[] = []
@@ -13,6 +17,7 @@ export class PutBatch {
     this.#send = send
   }
 
+  /** Adds an item, first sending the current batch if the item would not fit into it. */
   async add(item: PutItem): Promise<void> {
     const bytes = putItemBytesMax(item)
     const isFull = this.#items.length === PUT_ITEMS_MAX || this.#bytes + bytes > PUT_BYTES_MAX
@@ -21,7 +26,7 @@ export class PutBatch {
     this.#bytes += bytes
   }
 
-  /** Sends the items that are left. */
+  /** Sends any buffered items. */
   async flush(): Promise<void> {
     const items = this.#items
     if (items.length === 0) return

@@ -1,4 +1,4 @@
-/** Quotas: how much the cluster keeps for a folder, with everything below it. Pure. */
+/** Quotas limit how much the cluster stores for a folder, including its subfolders. Pure. */
 
 import { DpsError, posixWord } from '../../base/index.js'
 import type { Amount, FolderQuota } from '../../wire/state/types.js'
@@ -12,15 +12,19 @@ import { isInScope, type ScopeOptions } from './scope.js'
 import { type DirectoryId, ROOT_DIRECTORY } from './types.js'
 import { chargedFolders, type Usage, type UsageKind, usageOf } from './usage.js'
 
-/** A sum that a quota limits. */
+/** A group of usage categories whose total is limited by a quota. */
 export interface Budget {
   readonly kinds: readonly UsageKind[]
-  /** The limit of the sum, as a multiple of the quota. */
+  /** The limit for this budget, as a multiple of the quota. */
   readonly factor: number
-  /** For messages: what is counted, and how to get room again. */
+  /** Describes what the budget counts. It completes "the limit for …" in error messages. */
   readonly what: string
+  /** Returns the error hint that explains how to free up space in the folder at `path`. */
   hint(path: string): string
-  /** The same for a person who may use only a folder below the full one. Absent if this person can do nothing. */
+  /**
+   * Returns the error hint for a user who can access only a subfolder of the full folder. Omitted
+   * if such a user cannot free up space.
+   */
   hintBelow?(path: string): string
 }
 
@@ -32,7 +36,10 @@ export const FILES_BUDGET: Budget = {
   hintBelow: (path) => `remove files in ${path}`,
 }
 
-/** Uploads have their own budget, because an upload counts until its file exists, and may replace another file. */
+/**
+ * The budget for unfinished uploads. It is separate from the files budget, because an upload is
+ * counted until its file exists and may replace another file.
+ */
 export const UPLOADS_BUDGET: Budget = {
   kinds: ['uploads'],
   factor: 1,
@@ -41,7 +48,10 @@ export const UPLOADS_BUDGET: Budget = {
   hintBelow: (path) => `cancel your own uploads: dps-node quota cancel-uploads ${path}`,
 }
 
-/** Twice the quota, so that every file of a full folder can be replaced. */
+/**
+ * The budget for files, earlier versions and the trash together. It is twice the quota, so that
+ * every file in a full folder can still be replaced.
+ */
 export const PAST_BUDGET: Budget = {
   kinds: ['files', 'past'],
   factor: 2,
@@ -51,7 +61,10 @@ export const PAST_BUDGET: Budget = {
     `empty your trash, with the earlier versions (ask an admin for those that came with a moved folder): dps-node trash empty --all ${path}`,
 }
 
-/** Only admins can shorten the history, so this limit is far above what ordinary use needs. */
+/**
+ * The budget for everything, including data kept only for the history. Only admins can shorten the
+ * history, so the limit is far above what normal use requires.
+ */
 const HISTORY_BUDGET: Budget = {
   kinds: ['files', 'uploads', 'past', 'history'],
   factor: 10,
@@ -60,16 +73,18 @@ const HISTORY_BUDGET: Budget = {
     `wait until older sealed states end, or ask an admin to raise the quota: dps-node quota set ${path} SIZE`,
 }
 
-/** The sums that a quota limits. A change is refused if it makes one of them grow beyond its limit. */
+/**
+ * All budgets that a quota enforces. A change is rejected if it grows any of them beyond its limit.
+ */
 export const BUDGETS = [FILES_BUDGET, UPLOADS_BUDGET, PAST_BUDGET, HISTORY_BUDGET] as const
 
-/** The bytes and the number of entries that a budget allows under a quota of `limitBytes`. */
+/** Returns the number of bytes and entries that a budget allows under a quota of `limitBytes`. */
 export function limitOf({ factor }: Budget, limitBytes: number): Amount {
   const entries = Math.max(QUOTA_ENTRIES_MIN, Math.floor(limitBytes / QUOTA_BYTES_PER_ENTRY))
   return { bytes: factor * limitBytes, entries: factor * entries }
 }
 
-/** The bytes and the number of entries that count against a budget. */
+/** Returns the number of bytes and entries that count against a budget. */
 export function usedOf({ kinds }: Budget, usage: Usage): Amount {
   const sum = (unit: keyof Amount) => kinds.reduce((sum, kind) => sum + usage[kind][unit], 0)
   return { bytes: sum('bytes'), entries: sum('entries') }
@@ -77,7 +92,7 @@ export function usedOf({ kinds }: Budget, usage: Usage): Amount {
 
 export const NO_FOLDERS: ReadonlySet<DirectoryId> = new Set()
 
-/** The folder itself and those above it. Ends early at a removed folder. */
+/** Yields a folder and then its ancestors up to the root. Stops early after a removed folder. */
 export function* foldersFrom(
   tree: Pick<NamespaceTree, 'directory'>,
   id: DirectoryId,
@@ -88,6 +103,7 @@ export function* foldersFrom(
   }
 }
 
+/** Returns the user-facing path of a folder. */
 export function folderPath(tree: Pick<NamespaceTree, 'directory'>, id: DirectoryId): string {
   const below = [...foldersFrom(tree, id)].filter((each) => each !== ROOT_DIRECTORY)
   return pathOfNames(below.map((each) => tree.directory(each)?.name ?? '').reverse())
@@ -110,21 +126,26 @@ function quotaOf(state: Getter, directoryId: DirectoryId): QuotaInfo[] {
   return [{ ...quota, directoryId, path, usage: usageOf(state, directoryId) }]
 }
 
+/** Returns all quotas, each with its folder's path and current usage. */
 export function quotas(state: Getter): QuotaInfo[] {
   const folders = state.get(QUOTA_FOLDERS_KEY)?.record(QUOTA_FOLDERS) ?? NO_FOLDERS
   return [...folders].flatMap((id) => quotaOf(state, id))
 }
 
-/** The quotas for which a folder counts, also a removed one. The nearest is first. */
+/**
+ * Returns the quotas that a folder counts towards, nearest first. This works for removed folders
+ * too.
+ */
 export function quotasAbove(state: Getter, folder: DirectoryId): QuotaInfo[] {
   if (state.get(QUOTA_FOLDERS_KEY) === undefined) return []
   return [...chargedFolders(state, folder)].flatMap((id) => quotaOf(state, id))
 }
 
 /**
- * The error for a quota that is used up: RESOURCE_EXHAUSTED with the reason QUOTA_EXCEEDED.
+ * Returns the error for an exceeded quota: RESOURCE_EXHAUSTED with the reason QUOTA_EXCEEDED.
  *
- * @param options.scope the caller's folders. The error doesn't reveal the limit of a quota outside of them
+ * @param options.scope the caller's folders. The error does not reveal the limit of a quota outside
+ *   them
  */
 export function folderFull(
   { path, limitBytes }: Pick<QuotaInfo, 'path' | 'limitBytes'>,
@@ -149,7 +170,7 @@ export function folderFull(
   )
 }
 
-/** 1610612736 → 1.5 GiB */
+/** Formats a byte count with binary units, for example 1610612736 as `1.5 GiB`. */
 function sizeText(bytes: number): string {
   const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB']
   const unit = Math.min(units.length - 1, Math.floor(Math.log2(Math.max(1, bytes)) / 10))

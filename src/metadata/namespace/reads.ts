@@ -1,4 +1,20 @@
-/** Functions that read the namespace from a view of the state. */
+/**
+ * Read-only queries on the namespace: looking up entries, listing directories, resolving paths, and
+ * finding the work that the leader's background workers have to do.
+ *
+ * Each entry is keyed by its parent's directory id and its name, and each directory has a separate
+ * record that points to its parent. Renaming a folder is therefore cheap, but full paths are not
+ * stored and have to be rebuilt by walking up to the root. Removing a folder only detaches it, so a
+ * query that starts from a directory id must check that the directory is still attached.
+ *
+ * Functions that take a `Getter` do synchronous point lookups, and so they see the state at a
+ * single moment. Functions that take a `View` scan key ranges asynchronously, and commands may be
+ * applied between two pages. A long listing is therefore not a snapshot. How up to date the results
+ * are depends on the view that the caller passes in.
+ *
+ * There is no index from file content or storage policy to paths, so `pathsNaming` and
+ * `pathsWithPolicy` may scan the entire namespace.
+ */
 
 import { type AbortOptions, DpsError, shellWord } from '../../base/index.js'
 import type {
@@ -52,46 +68,59 @@ import {
   spotAt,
 } from './walk.js'
 
-/** The number of rows to read from disk at once: a page of 1,000 entries, and one to see whether more follow. */
+/**
+ * Number of rows to read from disk at once: a page of 1,000 entries, plus one to detect whether
+ * more follow.
+ */
 const PAGE_ROWS = 1001
 
-/** An entry, with the fields of the directory's own record if it is a directory. */
+/**
+ * Describes a file, symlink or directory. For a directory, it includes the fields of the
+ * directory's own record.
+ */
 export interface EntryInfo {
-  /** The last name of the path. Empty for the root. */
+  /** The last component of the path. Empty for the root. */
   name: string
   kind: NamespaceEntry['kind']
   id: NamespaceId
-  /** Of a file or symlink: whether it may have had another name or folder. */
+  /** Whether this file or symlink may have been renamed or moved. */
   hasMoved?: boolean
   attributes: Attributes
   /** The time of the last change, in nanoseconds since the epoch. */
   ctimeNs: bigint
-  /** The log index of the last change. The version of a directory changes with everything below it. */
+  /**
+   * The log index of the last change. A directory's version changes whenever anything below it
+   * changes.
+   */
   version: number
-  /** 0 for directories and symlinks. */
+  /** The file size. It is 0 for directories and symlinks. */
   sizeBytes: number
   fileId?: FileId
-  /** The SHA-256 of a file's bytes (32 bytes), if its put knew it. */
+  /** The SHA-256 of the file's content (32 bytes), if it was known when the file was stored. */
   sha256?: Uint8Array
-  /** The SHA-1 of a file's bytes (20 bytes), if it is known. */
+  /** The SHA-1 of the file's content (20 bytes), if known. */
   sha1?: Uint8Array
-  /** Only for a file. */
+  /** The name of the storage policy. Set only for files. */
   policy?: string
-  /** Whether this is the policy of the folder. */
+  /** Whether `policy` is inherited from the folder. */
   isInherited?: boolean
-  /** The node that put the content at this path, and the time. Missing if the put named no author. */
+  /** Who stored this content at this path, and when. Missing if the put had no author. */
   origin?: Origin
-  /** Only for a symlink. */
+  /** The link target. Set only for symlinks. */
   target?: string
   directoryId?: DirectoryId
   /** The number of entries in a directory. */
   entries?: number
-  /** The cluster's time at which the entry is removed. Undefined: never. */
+  /** The cluster time at which the entry will be removed, or undefined if it never expires. */
   expiresAtMs?: number
-  /** Only for objects of S3: their metadata, tags, checksum and lock. An encoded `ObjectDetails`. */
+  /**
+   * The metadata, tags, checksum and lock of an S3 object, as an encoded `ObjectDetails`. Set only
+   * for S3 objects.
+   */
   details?: Uint8Array
 }
 
+/** Wraps a state in the `NamespaceTree` interface, which the path-walking functions use. */
 export function namespaceTree(state: Getter): NamespaceTree {
   return {
     directory: (id) => readDirectory(state, id),
@@ -99,7 +128,7 @@ export function namespaceTree(state: Getter): NamespaceTree {
   }
 }
 
-/** The current path of a place, beginning at the root. Undefined if the directory was removed. */
+/** Returns the current absolute path of a place, or undefined if its directory has been removed. */
 export function pathAt(state: Getter, place: Place): string | undefined {
   const tree = namespaceTree(state)
   try {
@@ -111,9 +140,10 @@ export function pathAt(state: Getter, place: Place): string | undefined {
 }
 
 /**
- * The current path of an entry of an earlier state. Undefined if it was removed.
+ * Returns the current path of an entry from an earlier state, or undefined if the entry has been
+ * removed.
  *
- * @param seenIn the directory in which it was
+ * @param seenIn the directory that contained the entry in the earlier state
  */
 export function currentPathOf(
   state: Getter,
@@ -126,10 +156,11 @@ export function currentPathOf(
 }
 
 /**
- * Returns the entry at a place. Doesn't follow symlinks.
+ * Returns the entry at a place. Does not follow symlinks.
  *
- * @throws NOT_FOUND if there is none, FAILED_PRECONDITION if a part of the path is not a directory, INVALID_ARGUMENT
- * for an invalid name
+ * @throws NOT_FOUND if there is no such entry
+ * @throws FAILED_PRECONDITION if a parent in the path is not a directory
+ * @throws INVALID_ARGUMENT if a name is invalid
  */
 export function statEntry(state: Getter, place: Place): EntryInfo {
   const tree = namespaceTree(state)
@@ -143,7 +174,10 @@ export function statEntry(state: Getter, place: Place): EntryInfo {
   return infoOf(state, name, entry)
 }
 
-/** @throws FAILED_PRECONDITION if the entry is not a file, and the errors of {@link statEntry} */
+/**
+ * Returns the file at a place.
+ * @throws FAILED_PRECONDITION if the entry is not a file, and the errors of {@link statEntry}
+ */
 export function fileAt(state: Getter, place: Place): EntryInfo & { fileId: FileId } {
   const info = statEntry(state, place)
   const { fileId } = info
@@ -160,10 +194,12 @@ export function fileAt(state: Getter, place: Place): EntryInfo & { fileId: FileI
 }
 
 /**
- * Checks that an entry has the expected version. For a folder, changes below it count too.
+ * Checks that an entry has the expected version. For a folder, any change below it counts as a new
+ * version.
  *
- * @param expected 0 if there must be no entry
- * @throws ABORTED unless the entry has this version, ALREADY_EXISTS if there should be none
+ * @param expected the expected version, or 0 if the entry must not exist
+ * @throws ABORTED if the entry has a different version
+ * @throws ALREADY_EXISTS if the entry exists although `expected` is 0
  */
 export function checkVersion(state: Getter, place: Place, expected: number): void {
   const tree = namespaceTree(state)
@@ -174,7 +210,7 @@ export function checkVersion(state: Getter, place: Place, expected: number): voi
   checkExpected(tree, place, entry, expected, true)
 }
 
-/** The entry with this name in a directory, which may have been removed. */
+/** Looks up an entry by name in a directory, even if the directory has been removed. */
 export function entryIn(
   state: Getter,
   directoryId: DirectoryId,
@@ -184,7 +220,10 @@ export function entryIn(
   return entry && infoOf(state, name, entry)
 }
 
-/** @throws DATA_LOSS if the entry is a directory whose record is missing */
+/**
+ * Converts a stored entry to an `EntryInfo`. For a directory, this reads the directory's record.
+ * @throws DATA_LOSS if the entry is a directory whose record is missing
+ */
 export function infoOf(state: Getter, name: string, entry: NamespaceEntry): EntryInfo {
   if (entry.kind === 'directory') {
     const { directoryId, expiresAtMs } = entry
@@ -211,12 +250,14 @@ export function infoOf(state: Getter, name: string, entry: NamespaceEntry): Entr
 }
 
 /**
- * Lists the entries of a directory after a name, in the byte order of their names. Each page shows the
- * directory at one moment. An entry that is renamed between two pages may appear twice or not at all.
+ * Lists a directory's entries in pages, sorted by the byte order of their names and optionally
+ * starting after `options.after`. Each page is a consistent snapshot, but an entry that is renamed
+ * between two pages may appear twice or not at all.
  *
- * @param options.isThere called with the state of the first page; if it returns false, nothing is listed
- * @param options.isRemoved also lists a removed directory
- * @param options.scope only the entries in it, and the folders that lead to it
+ * @param options.isThere called when the first page is read. If it returns false, nothing is listed
+ * @param options.isRemoved allows listing a directory that has been removed
+ * @param options.scope restricts the listing to entries in the scope and the folders that lead to
+ *   it
  * @throws NOT_FOUND if the directory is removed while it is being listed
  */
 export async function* listEntries(
@@ -249,7 +290,8 @@ export async function* listEntries(
           const infos = rows.map(([key, value]) =>
             infoOf(view, entryNameOf(key), ENTRIES.decode(value)),
           )
-          // The folder may have left the scope meanwhile, and a name that leads to the scope may be that of a file.
+          // The folder may have been moved out of the scope in the meantime, and a name on the path
+          // to the scope may belong to a file.
           return [scope && !isInScope(scope, pathTo()) ? infos.filter(isListed) : infos, next]
         },
         signal === undefined ? {} : { signal },
@@ -264,14 +306,14 @@ export async function* listEntries(
   }
 }
 
-/** Some entries of one folder. */
+/** One page of entries from a single folder. */
 export interface FolderPage {
-  /** Names that lead to the folder, from where the walk began. */
+  /** The folder's path components, relative to where the walk started. */
   folder: readonly string[]
   entries: EntryInfo[]
 }
 
-/** Lists a folder and all folders below it. A folder is listed after the page that contains its entry. */
+/** Lists a folder recursively. Each subfolder is listed after the page that contains its entry. */
 export async function* walkEntries(
   view: View,
   directoryId: DirectoryId,
@@ -290,9 +332,10 @@ export async function* walkEntries(
 }
 
 /**
- * The policy of a file, or the one that new files in a folder get.
+ * Returns the storage policy of a file or, for a folder, the policy that new files in it inherit.
  *
- * @returns `from`: the path to which the policy was applied. Undefined if there is none
+ * @returns the policy name, and in `from` the path on which the policy is set. `from` is undefined
+ *   if no policy is set
  */
 export function policyAt(state: Getter, place: Place): { policy: string; from?: string } {
   const info = statEntry(state, place)
@@ -309,7 +352,10 @@ export function policyAt(state: Getter, place: Place): { policy: string; from?: 
   }
 }
 
-/** Folders whose files must still get another policy, with the log index at which this began. */
+/**
+ * Returns one page of the folders whose files still need a storage policy update, each with the log
+ * index at which it was marked.
+ */
 export async function changedFolders(
   view: View,
   options: AbortOptions = {},
@@ -323,7 +369,10 @@ export async function changedFolders(
   return found
 }
 
-/** Finds the paths of files by their contents. @param wanted file ids in hexadecimal */
+/**
+ * Yields the paths of all files that have one of the given file ids. Scans the entire namespace.
+ * @param wanted file ids in hexadecimal
+ */
 export function pathsNaming(
   view: View,
   wanted: ReadonlySet<string>,
@@ -333,7 +382,7 @@ export function pathsNaming(
   return filesWhere(view, isWanted, options)
 }
 
-/** Some of the paths of files and folders with this policy. */
+/** Returns up to `limit` paths of folders and files that use the named storage policy. */
 export async function pathsWithPolicy(
   view: View,
   name: string,
@@ -353,7 +402,10 @@ export async function pathsWithPolicy(
   return paths
 }
 
-/** Slow, because it reads every entry of the namespace. */
+/**
+ * Yields the files that match a predicate. This is slow, because it scans every entry in the
+ * namespace.
+ */
 async function* filesWhere(
   view: View,
   isWanted: (file: FileEntry) => boolean,
@@ -372,7 +424,7 @@ async function* filesWhere(
   }
 }
 
-/** All write transactions that are not closed yet. */
+/** Yields all open write transactions. */
 export async function* transactions(
   view: View,
   options: AbortOptions = {},
@@ -384,10 +436,11 @@ export async function* transactions(
 }
 
 /**
- * The entries that have expired, at most `limit`, and the time at which the next one expires. Undefined: none
- * does.
+ * Returns up to `limit` expired entries, and in `nextMs` the time at which the next entry expires.
+ * `nextMs` is undefined if no other entry has an expiry time.
  *
- * @param isDue false holds back an entry whose time is over. The caller should then look again later
+ * @param isDue can return false to hold back an expired entry. The caller should then check again
+ *   later
  */
 export async function expiredEntries(
   view: View,
@@ -416,11 +469,14 @@ export async function expiredEntries(
   return { entries, nextMs }
 }
 
+/**
+ * Returns a write transaction's record, or undefined if the transaction is not open in this state.
+ */
 export function transactionOf(state: Getter, transactionId: number): TransactionRecord | undefined {
   return readTransaction(state, transactionId)
 }
 
-/** Up to `limit` detached directories that still have to be pruned. */
+/** Returns up to `limit` detached directories that still have to be pruned. */
 export async function detachedDirectories(
   view: View,
   limit: number,
@@ -433,7 +489,7 @@ export async function detachedDirectories(
   return found
 }
 
-/** Up to `limit` names of a directory. Works for detached directories too. */
+/** Returns up to `limit` entry names from a directory, even if the directory is detached. */
 export async function namesOf(
   view: View,
   directoryId: DirectoryId,
@@ -447,6 +503,7 @@ export async function namesOf(
   return names
 }
 
+/** Returns the namespace-wide counters, such as the number of files and their total size. */
 export function namespaceTotals(state: Getter): NamespaceTotals {
   return readTotals(state)
 }

@@ -1,4 +1,4 @@
-/** Reads the records of the namespace from the state. Pure. */
+/** Reads individual namespace records from the state. Pure. */
 
 import type {
   DirectoryRecord,
@@ -25,14 +25,20 @@ import {
   ROOT_DIRECTORY,
 } from './types.js'
 
-/** The parent id of a detached directory. Everything below it is no longer part of the namespace. */
+/**
+ * Sentinel parent id of a detached directory. Nothing below such a directory is part of the
+ * namespace.
+ */
 export const DETACHED: DirectoryId = Number.MAX_SAFE_INTEGER
 
-/** The lookups that are needed to follow a path. */
+/** The lookups needed to resolve a path. Both the state and a command's draft provide them. */
 export interface NamespaceTree {
   directory(id: DirectoryId): DirectoryRecord | undefined
   entry(directory: DirectoryId, name: string): NamespaceEntry | undefined
-  /** Set in a command whose caller may use only some folders. */
+  /**
+   * The caller's folder restrictions. Set only while applying a command whose caller is limited to
+   * some folders.
+   */
   readonly scope?: { checkPlace(place: Place): void } | undefined
 }
 
@@ -56,20 +62,23 @@ export const FRESH_ROOT: DirectoryRecord = {
   treeVersion: 0,
 }
 
+/** Returns the namespace-wide counters, or their initial values if nothing has been stored yet. */
 export function readTotals(state: Getter): NamespaceTotals {
   return state.get(TOTALS_KEY)?.record(TOTALS) ?? FRESH_TOTALS
 }
 
+/** Returns a directory's record, or undefined if it does not exist. The root always exists. */
 export function readDirectory(state: Getter, id: DirectoryId): DirectoryRecord | undefined {
   const found = state.get(directoryKey(id))?.record(DIRECTORIES)
   return found ?? (id === ROOT_DIRECTORY ? FRESH_ROOT : undefined)
 }
 
-/** The log index of the last change of any entry. */
+/** Returns the log index of the most recent change anywhere in the namespace. */
 export function lastChangeOf(state: Getter): number {
   return readDirectory(state, ROOT_DIRECTORY)!.treeVersion
 }
 
+/** Returns the entry with this name in a directory, or undefined if there is none. */
 export function readEntry(
   state: Getter,
   directory: DirectoryId,
@@ -78,14 +87,16 @@ export function readEntry(
   return state.get(entryKey(directory, name))?.record(ENTRIES)
 }
 
+/** Returns an entry's permanent id. For a directory, this is its directory id. */
 export function idOf(entry: NamespaceEntry): NamespaceId {
   return entry.kind === 'directory' ? entry.directoryId : entry.id
 }
 
 /**
- * Where a file or symlink is now, also in a removed folder. Undefined if it has ended.
+ * Returns the current location of a file or symlink, even inside a removed folder. Returns
+ * undefined if the entry itself has been removed or replaced.
  *
- * @param seenAt any position that it has had
+ * @param seenAt any location that the entry has had
  */
 export function positionOf(
   state: Getter,
@@ -99,10 +110,14 @@ export function positionOf(
   return entry && idOf(entry) === id ? { directoryId, name } : undefined
 }
 
+/**
+ * Returns a write transaction's record, or undefined if the transaction is not open in this state.
+ */
 export function readTransaction(state: Getter, id: number): TransactionRecord | undefined {
   return state.get(transactionKey(id))?.record(TRANSACTIONS)
 }
 
+/** Returns the past version with this number, or undefined if it does not exist. */
 export function pastVersionOf(state: Getter, number: number): NumberedVersion | undefined {
   const version = state.get(pastVersionKey(number))?.record(PAST_VERSIONS)
   return version && { ...version, number }

@@ -1,6 +1,7 @@
 /**
- * A scope is the part of the namespace that a caller may use. Reads with a scope look only inside it, and don't filter
- * afterwards. So not even the pages, limits and counts of their answers depend on other entries. Pure.
+ * A scope is the part of the namespace that a caller may access. Scoped reads scan only that part
+ * instead of filtering afterwards, so not even the page boundaries, limits or counts in a response
+ * leak information about other entries. Pure.
  */
 
 import { DpsError, type Folders, pathNames, pathPrefix, WriteScope } from '../../base/index.js'
@@ -14,27 +15,42 @@ import { checkAttached, isAttached, pathOf } from './walk.js'
 
 type Range = ReturnType<typeof rangeOf>
 
-/** Paths like `/a/b`, each with everything below it. The bucket `s3://photos` counts as the folder `/photos`. */
+/**
+ * A list of paths like `/a/b`, each of which includes everything below it. The bucket `s3://photos`
+ * is treated as the folder `/photos`.
+ */
 export type Scope = readonly string[]
 
 export interface ScopeOptions {
-  /** @default the whole namespace */
+  /**
+   * Restricts the operation to these folders.
+   * @default the whole namespace
+   */
   scope?: Scope | undefined
 }
 
-/** Whether a path is one of the scope, or below one. */
+/**
+ * Checks whether a path is one of the scope's paths or lies below one. An undefined scope includes
+ * everything.
+ */
 export function isInScope(scope: Scope | undefined, path: string): boolean {
   if (scope === undefined || scope.includes('/')) return true
   const names = pathNames(path)
   return scope.some((own) => beginsWith(names, pathNames(own)))
 }
 
-/** Like {@link isInScope}, and true for the paths that lead to the scope. */
+/**
+ * Checks whether a path is inside the scope or is an ancestor of one of its paths. See
+ * {@link isInScope}.
+ */
 export function leadsToScope(scope: Scope | undefined, path: string): boolean {
   return isInScope(scope, path) || pathsBelow(scope!, path).length > 0
 }
 
-/** Whether the caller may know of an entry: it is in the scope, or a folder that leads there. */
+/**
+ * Checks whether an entry is visible to the caller: it is either inside the scope or a folder on
+ * the path to it.
+ */
 export function isShown(
   scope: Scope | undefined,
   { path, kind }: { path: string; kind: NamespaceEntry['kind'] },
@@ -43,8 +59,8 @@ export function isShown(
 }
 
 /**
- * The ranges of keys that hold the entries of a directory which are in the scope or may lead to it. They are sorted, and
- * don't overlap.
+ * Returns the key ranges of a directory's entries that are inside the scope or may lead to it. The
+ * ranges are sorted and do not overlap.
  */
 export function rangesInScope(scope: Scope, directoryId: DirectoryId, path: string): Range[] {
   if (isInScope(scope, path)) return [entryRange(directoryId)]
@@ -54,7 +70,7 @@ export function rangesInScope(scope: Scope, directoryId: DirectoryId, path: stri
   }
   const below = (key: string) => rangeOf(bytesOfKey(entryKey(directoryId, `${key}/`)))
   const ranges = pathsBelow(scope, path).flatMap((names): Range[] => {
-    // A bucket has no folders: the rest of the path is a key, or its beginning.
+    // A bucket has no folders, so the rest of the path is a key or a key prefix.
     if (isBucketName(path)) return [only(names.join('/')), below(names.join('/'))]
     return path === '/' ? [only(names[0]!), only(s3BucketName(names[0]!))] : [only(names[0]!)]
   })
@@ -67,9 +83,9 @@ export function rangesInScope(scope: Scope, directoryId: DirectoryId, path: stri
 }
 
 /**
- * A change as the caller sees it, or undefined if the caller doesn't see it. An entry that moves into the scope is
- * added, and one that moves out is removed. The caller also sees the folders above the scope come and go, because the
- * scope comes and goes with them.
+ * Translates a change to what the caller may see, or returns undefined if it is not visible. A move
+ * into the scope appears as an addition, and a move out of it as a removal. Additions and removals
+ * of the scope's ancestors are visible too, because they add or remove the scope itself.
  */
 export function changeInScope(scope: Scope, change: Change): Change | undefined {
   const { kind, path, from = '', version } = change
@@ -82,23 +98,29 @@ export function changeInScope(scope: Scope, change: Change): Change | undefined 
 }
 
 /**
- * Limits a command to the folders of its caller, and its changes to the writable ones. Entries count where they are at
- * the commit. Every check except {@link checkSource} is for a change.
+ * Restricts a command to its caller's folders, and its changes to the writable ones. Entries are
+ * checked at their location at commit time. All checks except {@link checkSource} require write
+ * access.
  *
- * Every check throws PERMISSION_DENIED, or NOT_FOUND in a removed folder. No error names a path.
+ * Every check throws PERMISSION_DENIED on failure, or NOT_FOUND inside a removed folder. The errors
+ * never reveal a path.
  */
 export class FolderScope {
   readonly #tree: NamespaceTree
-  /** See {@link pathPrefix}. A command checks many paths, and a caller may have many long ones. */
+  /**
+   * The caller's folders as precomputed prefixes (see {@link pathPrefix}), because a command checks
+   * many paths and a caller may have many long ones.
+   */
   readonly #prefixes: readonly string[]
   readonly #writable: WriteScope
   /**
-   * The checks for read-only folders look up entries, and lookups count towards the work limit of a command. So a
-   * command must skip them for other callers, to get the same result as on a member that runs 0.2.0.
+   * Whether the caller has any read-only folders. If not, a command must skip the read-only checks:
+   * their lookups count towards the command's work limit, so the result could differ from that on a
+   * member running 0.2.0.
    */
   readonly hasReadOnlyFolders: boolean
 
-  /** Returns undefined for a caller who may change everything. */
+  /** Creates the scope for a caller, or returns undefined if the caller may change everything. */
   static of(tree: NamespaceTree, folders: Folders): FolderScope | undefined {
     const isUnlimited = folders.paths.includes('/') && !folders.readOnlyPaths?.length
     return isUnlimited ? undefined : new FolderScope(tree, folders)
@@ -111,41 +133,57 @@ export class FolderScope {
     this.hasReadOnlyFolders = this.#writable.hasReadOnlyFolders
   }
 
-  /** Checks a place that the command only reads. */
+  /** Checks that the caller may read a place. */
   checkSource(place: Place): void {
     checkAttached(this.#tree, place.directoryId)
     this.#checkReadable(pathOf(this.#tree, place))
   }
 
+  /** Checks that the caller may write to a place. */
   checkPlace(place: Place): void {
     checkAttached(this.#tree, place.directoryId)
     this.#checkWritable(pathOf(this.#tree, place))
   }
 
-  /** Checks, in addition to the place itself, a change that affects everything below a folder, such as a move or a policy. */
+  /**
+   * Checks that a folder is writable and contains no read-only folders. Use it, in addition to the
+   * usual place check, for changes that affect a whole subtree, such as a move or a policy change.
+   */
   checkTree(place: Place): void {
     if (!this.hasReadOnlyFolders) return
     this.checkPlace(place)
     this.#checkNothingReadOnlyIn(pathOf(this.#tree, place))
   }
 
-  /** Checks a removal, or a new entry that is no folder. Those also change the folder above, which may be read-only. */
+  /**
+   * Checks that an entry's parent folder is not read-only. Use it when removing an entry or
+   * creating one that is not a folder, because both also modify the parent.
+   */
   checkParent({ directoryId }: EntryName): void {
     if (!this.hasReadOnlyFolders) return
     const parent = pathOf(this.#tree, { directoryId, names: [] })
-    // A bucket has no folders, so it is the parent of all keys, including those under a writable prefix.
+    // A bucket has no folders, so it is the parent of all keys, including those under a writable
+    // prefix.
     if (this.#writable.isReadOnly(parent) && !isBucketName(parent))
       throw readOnly('the folder above this one is read-only for you')
   }
 
-  /** @param isOnTheWay also allows the folders above the caller's own. They come and go with the keys of S3 */
+  /**
+   * Checks that the caller may write to an entry.
+   * @param isOnTheWay also allows ancestors of the caller's folders, because these are created and
+   *   removed implicitly along with S3 keys
+   */
   checkEntry({ directoryId, name }: EntryName, isOnTheWay = false): void {
     const place = { directoryId, names: [name] }
     if (isOnTheWay && this.#writable.leadsTo(pathOf(this.#tree, place))) return
     this.checkPlace(place)
   }
 
-  /** A past version is the caller's if it has ended in their folders, and its own folder hasn't left them since. */
+  /**
+   * Checks that the caller may change a past version. It must have been replaced or removed within
+   * the caller's writable folders, and its parent folder must not have been moved out of them
+   * since.
+   */
   checkPast(past: PastVersion): void {
     this.#checkWritable(past.path)
     if (past.entry.kind === 'directory') this.#checkNothingReadOnlyIn(past.path)
@@ -175,8 +213,8 @@ function readOnly(why: string): DpsError {
 }
 
 /**
- * The PERMISSION_DENIED error for a file that has left the caller's folders during an operation. It must not reveal
- * where the file is now.
+ * Returns the PERMISSION_DENIED error for a file that was moved out of the caller's folders during
+ * an operation. The error must not reveal the file's new location.
  */
 export function movedAway(): DpsError {
   return new DpsError('PERMISSION_DENIED', 'this file or folder is no longer in your folders', {
@@ -184,7 +222,9 @@ export function movedAway(): DpsError {
   })
 }
 
-/** The names that lead from a folder to each path of the scope below it. */
+/**
+ * Returns the scope's paths that lie below a folder, each as components relative to that folder.
+ */
 function pathsBelow(scope: Scope, folder: string): string[][] {
   const above = pathNames(folder)
   return scope

@@ -1,4 +1,4 @@
-/** Finds entries by their names. */
+/** Searches the namespace for entries by name, content, id or an arbitrary filter. */
 import {
   type AbortOptions,
   DpsError,
@@ -17,24 +17,27 @@ import type { DirectoryId } from './types.js'
 import { isAttached, isWithin, pathOf } from './walk.js'
 
 export interface SearchOptions extends AbortOptions, ScopeOptions {
-  /** Only entries below this directory. */
+  /** Restricts the search to entries below this directory. */
   below: DirectoryId
-  /** Largest number of results. */
+  /** Maximum number of results. */
   limit: number
 }
 
-/** A search lets other work run after this time. A long pattern needs milliseconds for a long name. */
+/**
+ * How long a search runs before yielding to the event loop. Matching a long pattern against a long
+ * name can take milliseconds.
+ */
 const TURN_MS = 5
 
-/** Tests the row of an entry. */
+/** A predicate on an entry's raw state row. */
 type EntryTest = (name: string, value: Uint8Array, key: Uint8Array) => boolean
 
 export type SearchedEntry = EntryInfo & { path: string }
 
 /**
- * Yields the entries that match `text` (see {@link searchMatcher}), in no particular order. Reads all names of
- * the namespace, or of the scope, until there are enough results. The folders above an entry in the scope lead to the
- * scope, so the caller may see all names that take part in a match.
+ * Yields the entries that match `text` (see {@link searchMatcher}), in no particular order. Scans
+ * the namespace, or the scope, until the result limit is reached. Matching on folder names leaks
+ * nothing, because all ancestors of an entry in the scope are visible to the caller.
  *
  * @throws INVALID_ARGUMENT if the text is too long
  */
@@ -66,13 +69,17 @@ export async function* searchEntries(
   yield* entriesWhere(view, options, isWanted, yieldAfter(TURN_MS))
 }
 
-/** Yields the files with this content, in no particular order. Reads the whole namespace or scope if there are any. */
+/**
+ * Yields the files with the given file id, in no particular order. This may scan the entire
+ * namespace or scope.
+ */
 export async function* filesWith(
   view: View,
   fileId: FileId,
   options: SearchOptions,
 ): AsyncGenerator<SearchedEntry[]> {
-  // With a scope, the time of the answer must not tell whether others have the content.
+  // Skip the shortcut for scoped callers, so that the response time doesn't reveal whether someone
+  // else has this content.
   if (options.scope === undefined && contentOf(view, fileId) === undefined) return
   yield* entriesWhere(view, options, (_, value) => {
     const entry = ENTRIES.decode(value)
@@ -84,7 +91,10 @@ export interface EntryFilter {
   accepts(info: EntryInfo): boolean
 }
 
-/** Yields the entries that a filter accepts, in no particular order. Reads the namespace or scope until there are enough. */
+/**
+ * Yields the entries that a filter accepts, in no particular order. Scans the namespace or scope
+ * until the result limit is reached.
+ */
 export function filterEntries(
   view: View,
   filter: EntryFilter,
@@ -98,7 +108,10 @@ export function filterEntries(
   return entriesWhere(view, options, isWanted, yieldAfter(TURN_MS))
 }
 
-/** Finds a file by the id of its entry, not by its `fileId`. Reads the namespace or scope until it finds the file. */
+/**
+ * Finds a file by its entry id (not its `fileId`). Scans the namespace or scope until the file is
+ * found.
+ */
 export async function fileWithId(
   view: View,
   id: number,
@@ -120,7 +133,10 @@ export function entriesInScope(
   return entriesWhere(view, { ...options, limit: Number.POSITIVE_INFINITY }, () => true)
 }
 
-/** The rows of the entries that a search looks at, in pages. Without a scope, one scan is faster than a walk. */
+/**
+ * Yields the entry rows that a search has to examine, in pages. Without a scope, a single range
+ * scan is faster than walking the tree.
+ */
 async function* rowsFor(view: View, { below, scope, signal }: SearchOptions) {
   const options = signal === undefined ? {} : { signal }
   if (scope === undefined) return yield* view.range(ALL_ENTRIES, options)
@@ -140,7 +156,10 @@ async function* rowsFor(view: View, { below, scope, signal }: SearchOptions) {
   }
 }
 
-/** The path of the entry with this key. Undefined if it is not, or no longer, where the search looks. */
+/**
+ * Returns the path of the entry with this key, or undefined if it currently lies outside the
+ * searched folder or scope.
+ */
 function searchedPath(
   view: View,
   key: Uint8Array,
@@ -170,7 +189,7 @@ async function* entriesWhere(
       const path = searchedPath(view, key, options)
       if (path === undefined) continue
       const entry = ENTRIES.decode(value)
-      // The folder may have been deleted during a pause.
+      // The folder may have been deleted while the search yielded to the event loop.
       if (entry.kind === 'directory' && !readDirectory(view, entry.directoryId)) continue
       found.push({ ...infoOf(view, name, entry), path })
       if (--left === 0) break
@@ -181,13 +200,13 @@ async function* entriesWhere(
 }
 
 /**
- * Returns the files that changed last, the newest first. Reads the whole namespace or scope, but keeps only a few
- * entries in memory.
+ * Returns the most recently changed files, newest first. Scans the entire namespace or scope, but
+ * keeps at most twice the limit in memory.
  */
 export async function newestFiles(view: View, options: SearchOptions): Promise<SearchedEntry[]> {
   const { limit } = options
   let newest: { key: Uint8Array; value: Uint8Array; version: number; path: string }[] = []
-  /** Entries up to this version can't be among the newest. */
+  /** Entries at or below this version are too old to be among the results. */
   let least = 0
   const keep = () => {
     newest.sort((a, b) => b.version - a.version)

@@ -1,24 +1,31 @@
 /**
- * The namespace in the replicated state: a tree of directories in which files refer to contents.
+ * Types for the namespace in the replicated state: a directory tree whose files refer to content
+ * records.
  *
- * Sizes are in bytes. Times of files are nanoseconds since the epoch, as in POSIX. Times of leases are
- * milliseconds of the leader's clock.
+ * Sizes are in bytes. File timestamps are nanoseconds since the epoch, as in POSIX. Lease times are
+ * milliseconds on the leader's clock.
  */
 import type { NamespaceEntry, PastVersion, PutContent } from '../../wire/state/types.js'
 
 /**
- * Names a file, symlink or directory for its whole life: through renames, new contents, and the trash. A cluster never
- * gives the same id to two of them.
+ * The permanent id of a file, symlink or directory. It survives renames, content changes and a stay
+ * in the trash. A cluster never reuses an id.
  */
 export type NamespaceId = number
 
-/** Entries refer to their directory by id, so a rename changes only one key. */
+/**
+ * The id of a directory. Entries refer to their parent by id, so renaming a directory changes only
+ * one key.
+ */
 export type DirectoryId = NamespaceId
 
-/** What a file or symlink passes on to the entry that gives it a new content. */
+/** The identity that a file or symlink keeps when it is overwritten with new content. */
 export interface EntryIdentity {
   id: NamespaceId
-  /** True if the entry may not be where it was created. Only then does the state have a record of its position. */
+  /**
+   * True if the entry may have moved since it was created. The state records an entry's location
+   * only in that case.
+   */
   hasMoved?: boolean
 }
 
@@ -32,24 +39,26 @@ export type FileEntry = Extract<NamespaceEntry, { kind: 'file' }>
 export type SymlinkEntry = Extract<NamespaceEntry, { kind: 'symlink' }>
 
 /**
- * Peer id of the node that makes a change. The state machine replaces it by `device <id>` or `user <id>` if one of
- * these has asked for the change. If it is given, replaced and removed entries become past versions.
- * If it is undefined, they are dropped at once.
+ * The peer id of the node that makes a change. The state machine replaces it with `device <id>` or
+ * `user <id>` if a device or user requested the change. With an author, replaced and removed
+ * entries become past versions. Without one, they are deleted immediately.
  */
 export type Author = string | undefined
 
 /**
- * The version that the entry must have for a change to be made, or 0 if there must be no entry. Otherwise the
- * change fails with ABORTED, or with ALREADY_EXISTS if 0 was expected. Undefined means no check.
+ * A compare-and-swap precondition: the version that an entry must have, or 0 if the entry must not
+ * exist. On a mismatch, the change fails with ABORTED, or with ALREADY_EXISTS if 0 was expected.
+ * Undefined disables the check.
  *
- * The version of a directory covers everything below it. Changes there only stop its removal: a directory that is
- * moved or gets other attributes must itself be unchanged since that version.
+ * A directory's version covers everything below it, but changes below it only block its removal. To
+ * move a directory or change its attributes, only the directory itself must be unchanged since that
+ * version.
  */
 export type Expected = number | undefined
 
 export type PutFile = Extract<PutContent, { kind: 'file' }>
 
 export interface NumberedVersion extends PastVersion {
-  /** Restores and drops name a past version by this number. */
+  /** The sequence number that identifies this past version when restoring or dropping it. */
   number: number
 }

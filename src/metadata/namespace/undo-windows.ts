@@ -1,7 +1,9 @@
 /**
- * The undo window: for how long replaced and removed entries are kept. A folder has the window of the nearest folder
- * above it that has its own, or else that of the cluster. A folder that was moved out of a longer window has a
- * hold: a time before which nothing in it expires. Pure.
+ * The undo window is the retention period for replaced and removed entries. Pure.
+ *
+ * A folder uses its own window if it has one, otherwise that of the nearest ancestor with one, and
+ * otherwise the cluster-wide window. A folder that is moved out of a longer window gets a hold: a
+ * time before which no past version in it expires.
  */
 
 import type { PastVersion } from '../../wire/state/types.js'
@@ -15,10 +17,11 @@ import { type DirectoryId, ROOT_DIRECTORY } from './types.js'
 
 export const NO_FOLDERS: ReadonlyMap<DirectoryId, number> = new Map()
 
+/** Resolves the undo window and retention holds that apply to a folder or a past version. */
 export class UndoWindows {
-  /** In milliseconds, like all windows. */
+  /** The cluster-wide undo window. All windows are in milliseconds. */
   readonly clusterMs: number
-  /** The folders that have their own window. The root is never among them. */
+  /** The folders that have their own undo window, by directory id. Never includes the root. */
   readonly folders: ReadonlyMap<DirectoryId, number>
   readonly #tree: NamespaceTree
 
@@ -31,46 +34,54 @@ export class UndoWindows {
     this.folders = folders
   }
 
-  /** The same namespace with other windows. */
+  /** Returns an instance for the same namespace with different window settings. */
   with(windows: Pick<UndoWindows, 'clusterMs' | 'folders'>): UndoWindows {
     return new UndoWindows(this.#tree, windows)
   }
 
+  /** The shortest undo window configured anywhere in the cluster. */
   get shortestMs(): number {
     return Math.min(this.clusterMs, ...this.folders.values())
   }
 
+  /** The longest undo window configured anywhere in the cluster. */
   get longestMs(): number {
     return Math.max(this.clusterMs, ...this.folders.values())
   }
 
-  /** The folder whose window applies in this one. The root stands for the cluster. */
+  /**
+   * Returns the folder from which a folder gets its undo window, which may be the folder itself.
+   * The root represents the cluster-wide window.
+   */
   sourceOf(id: DirectoryId): DirectoryId {
     if (this.folders.size === 0) return ROOT_DIRECTORY
     return this.#upFrom(id).find((each) => this.folders.has(each)) ?? ROOT_DIRECTORY
   }
 
-  /** The folders whose windows apply in this one or anywhere below it. */
+  /** Returns all folders whose undo window applies in this folder or anywhere below it. */
   sourcesBelow(id: DirectoryId): DirectoryId[] {
     const below = [...this.folders.keys()].filter((each) => this.#upFrom(each).includes(id))
     return [this.sourceOf(id), ...below]
   }
 
-  /** The undo window that applies in this folder. */
+  /** Returns the undo window in effect for a folder, in milliseconds. */
   windowMs(id: DirectoryId): number {
     return this.folders.get(this.sourceOf(id)) ?? this.clusterMs
   }
 
-  /** Like {@link windowMs}, but 0 where the window of the cluster applies. */
+  /**
+   * Returns the undo window set on a folder or an ancestor. Unlike {@link windowMs}, it returns 0
+   * where the cluster-wide window applies.
+   */
   ownMs(id: DirectoryId): number {
     return this.folders.get(this.sourceOf(id)) ?? 0
   }
 
   /**
-   * The time before which no past version in this folder expires. A window that an admin has set stops the holds of its
-   * folder and of those above.
+   * Returns the time until which retention holds keep the past versions in a folder. An undo window
+   * set by an admin overrides the holds on that folder and its ancestors.
    *
-   * @returns 0 unless that time is after `afterMs`
+   * @returns the end of the hold, or 0 if it is not later than `afterMs`
    */
   heldUntilMs(id: DirectoryId, afterMs: number): number {
     if ((this.#tree.directory(ROOT_DIRECTORY)?.hold?.latestMs ?? 0) <= afterMs) return 0
@@ -83,9 +94,12 @@ export class UndoWindows {
   }
 
   /**
-   * The time until which a past version is kept, whatever the history needs. A version keeps the window of the folder in
-   * which it ended, so moving or removing that folder can't shorten it. A longer window of its folder counts too, and
-   * so does one above its path, because a removed folder has no folder above it.
+   * Returns the time until which a past version is kept, regardless of what sealed states need.
+   *
+   * A version retains the undo window that its folder had when it was replaced or removed, so
+   * moving or removing the folder cannot shorten it. A longer window also applies if it is now set
+   * on the version's folder, or on a folder along its recorded path. The path is needed because a
+   * removed folder has no parent.
    */
   keptUntilMs({
     endedAtMs,
@@ -112,7 +126,7 @@ export class UndoWindows {
     return windowMs
   }
 
-  /** The folder and those above it, without the root. Ends early in a removed folder. */
+  /** Returns a folder and its ancestors, excluding the root. Stops early at a removed folder. */
   #upFrom(id: DirectoryId): DirectoryId[] {
     const found: DirectoryId[] = []
     for (let at = id; at !== ROOT_DIRECTORY && at !== DETACHED; ) {
@@ -123,6 +137,7 @@ export class UndoWindows {
   }
 }
 
+/** Returns the undo windows configured in a state. */
 export function undoWindows(state: Getter): UndoWindows {
   const clusterMs = state.get(UNDO_WINDOW_KEY)?.record(UNDO_WINDOW) ?? UNDO_WINDOW_MS
   const folders = state.get(FOLDER_WINDOWS_KEY)?.record(FOLDER_NUMBERS) ?? NO_FOLDERS

@@ -1,9 +1,10 @@
 /**
- * What the cluster keeps below each folder. Every folder has the sums of all that is below it, so a folder of any size is
- * moved, removed or restored with exact numbers. Pure.
+ * Tracks how much the cluster stores below each folder. Every folder has recursive totals, so the
+ * numbers stay exact when a folder of any size is moved, removed or restored. Pure.
  *
- * The sums form a tree of their own. A removed folder stays in it below its last parent, and so does a folder that no longer
- * exists while its past versions do. The folder of an upload in parts is below the folder for which the upload is.
+ * The usage records form their own tree, which differs from the namespace in two ways. A removed
+ * folder stays under its last parent, as does a deleted folder that still has past versions. And
+ * the folder of a multipart upload is placed under the upload's destination folder.
  */
 
 import * as wire from '../../wire/state/messages.js'
@@ -22,10 +23,12 @@ import { type DirectoryId, ROOT_DIRECTORY } from './types.js'
 import { isOnlyMarker } from './versioning.js'
 
 /**
- * - `files`: the current entries
+ * The categories in which usage is counted:
+ *
+ * - `files`: current entries
  * - `uploads`: unfinished uploads
  * - `past`: the trash and earlier versions
- * - `history`: past versions that stay only for sealed states
+ * - `history`: past versions that are kept only for sealed states
  */
 export const USAGE_KINDS = ['files', 'uploads', 'past', 'history'] as const
 
@@ -34,11 +37,14 @@ export type UsageKind = (typeof USAGE_KINDS)[number]
 export type Usage = Readonly<Record<UsageKind, Amount>>
 
 const NOTHING: Amount = { bytes: 0, entries: 0 }
-/** Attributes, details of S3, the target of a symlink and delete markers count as one more entry for so many bytes. */
+/**
+ * Number of metadata bytes that count as one extra entry. Metadata means user attributes, S3
+ * details, symlink targets and delete markers.
+ */
 const METADATA_BYTES_PER_ENTRY = 1024
 const MARKER_BYTES = 16
 
-/** The record of a folder that has none, because nothing is below it. */
+/** Returns the all-zero usage of a folder that has no usage record because it is empty. */
 export function emptyUsage(id: DirectoryId, folder: DirectoryRecord | undefined): UsageRecord {
   const parentId = id === ROOT_DIRECTORY ? DETACHED : (folder?.parentId ?? DETACHED)
   return {
@@ -52,17 +58,20 @@ export function emptyUsage(id: DirectoryId, folder: DirectoryRecord | undefined)
   }
 }
 
-/** The bytes and entries that the cluster keeps below a folder. */
+/** Returns the bytes and entries stored below a folder, by category. */
 export function usageOf(state: Getter, id: DirectoryId): UsageRecord {
   return state.get(usageKey(id))?.record(USAGE) ?? emptyUsage(id, readDirectory(state, id))
 }
 
-/** The folder, and those for which its usage counts too. The nearest is first. */
+/** Yields a folder and then every folder that its usage is charged to, nearest first. */
 export function* chargedFolders(state: Getter, id: DirectoryId): Generator<DirectoryId> {
   for (let at = id; at !== DETACHED; at = usageOf(state, at).parentId) yield at
 }
 
-/** What an entry counts for its folder. The attributes of a subfolder count for the subfolder itself. */
+/**
+ * Returns the bytes and entries that an entry adds to its folder's usage. A subfolder's attributes
+ * are charged to the subfolder itself.
+ */
 export function amountOf(entry: NamespaceEntry | undefined, markers = 0): Amount {
   if (entry === undefined) return NOTHING
   if (entry.kind === 'directory') return { bytes: 0, entries: 1 }
@@ -72,15 +81,26 @@ export function amountOf(entry: NamespaceEntry | undefined, markers = 0): Amount
   return { bytes: isFile ? entry.sizeBytes : 0, entries }
 }
 
+/**
+ * Returns the bytes and entries that a past version, including its delete markers, adds to its
+ * folder's usage.
+ */
 export function amountOfPast({ entry, laterMarkers }: PastVersion): Amount {
   return amountOf(entry, laterMarkers?.length)
 }
 
+/**
+ * Returns the usage category of a past version: `history` if it is kept only for sealed states, and
+ * `past` otherwise.
+ */
 export function kindOfPast(version: PastVersion): UsageKind {
   return version.isHistoryOnly && !isOnlyMarker(version) ? 'history' : 'past'
 }
 
-/** The number of entries as which attributes count, together with `otherBytes` of metadata. */
+/**
+ * Returns how many extra entries are charged for user attributes plus `otherBytes` of other
+ * metadata.
+ */
 export function metadataEntries(attributes: Attributes | undefined, otherBytes = 0): number {
   let bytes = otherBytes
   for (const [name, value] of attributes?.user ?? [])

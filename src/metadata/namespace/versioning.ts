@@ -1,4 +1,4 @@
-/** Which versions of its objects a bucket of S3 keeps. Pure. */
+/** S3 bucket versioning: determines which object versions a bucket keeps. Pure. */
 
 import type { DirectoryRecord, PastVersion } from '../../wire/state/types.js'
 import type { Getter } from '../machine/index.js'
@@ -7,35 +7,47 @@ import { readDirectory } from './records.js'
 import type { DirectoryId } from './types.js'
 
 /**
- * The log indexes at which a bucket began to keep versions, stopped, began again, and so on. Between them, versions have
- * no ids of their own, and each replaces the one before.
+ * A bucket's versioning history: the log indexes at which versioning was alternately enabled and
+ * suspended. While it is suspended, versions have no ids of their own, and each one replaces the
+ * previous one.
  */
 export type Versioning = readonly number[]
 
-/** The log indexes at which a bucket turned versioning on and off. Undefined if it has never kept versions. */
+/**
+ * Returns the log indexes at which a bucket's versioning was enabled and suspended, or undefined if
+ * it was never enabled.
+ */
 export function versioningOf(state: Getter, directoryId: DirectoryId): Versioning | undefined {
   return versioningIn(readDirectory(state, directoryId))
 }
 
+/**
+ * Parses the versioning history from a bucket's directory record. Returns undefined if versioning
+ * was never enabled.
+ */
 export function versioningIn(bucket: DirectoryRecord | undefined): Versioning | undefined {
   const value = bucket?.attributes.user?.get(S3_VERSIONS_ATTRIBUTE)
   return value === undefined ? undefined : Buffer.from(value).toString().split(',').map(Number)
 }
 
-/** Whether a change at this log index has made a version that the bucket keeps. */
+/** Checks whether versioning was enabled for a change at this log index. */
 export function isVersioned(versioning: Versioning, index: number): boolean {
   return versioning.filter((each) => each < index).length % 2 === 1
 }
 
 /**
- * Whether this past version only carries the delete markers of a key that had no version. Its entry is a symlink without a
- * target, which no real one can be. It has `isHistoryOnly`, so that it is not in the trash and can't be restored.
+ * Checks whether a past version is a placeholder that only holds the delete markers of a key
+ * without versions. Its entry is a symlink with an empty target, which is impossible for a real
+ * symlink. It has `isHistoryOnly` set, so it does not appear in the trash and cannot be restored.
  */
 export function isOnlyMarker({ entry }: Pick<PastVersion, 'entry'>): boolean {
   return entry.kind === 'symlink' && entry.target === ''
 }
 
-/** Whether only S3 clients may drop this past version. Others are dropped after some time. */
+/**
+ * Checks whether bucket versioning keeps this past version until an S3 client deletes it. Other
+ * past versions expire over time.
+ */
 export function isKeptVersion(
   versioning: Versioning | undefined,
   { entry, untilIndex, isHistoryOnly }: PastVersion,

@@ -1,4 +1,7 @@
-/** Finds the directories and entries of places, in a draft or in the state itself. Pure. */
+/**
+ * Validates and resolves paths to directories and entries, in either a draft or the state itself.
+ * Pure.
+ */
 
 import { assert, DpsError } from '../../base/index.js'
 import type { NamespaceEntry, Place } from '../../wire/state/types.js'
@@ -9,14 +12,18 @@ import { type DirectoryId, type Expected, ROOT_DIRECTORY } from './types.js'
 
 const LONE_SURROGATE = /\p{Surrogate}/u
 
-/** The position of an entry, which may not exist yet. */
+/** A resolved location in a directory, with the entry at that location if there is one. */
 export interface Spot {
   directoryId: DirectoryId
   name: string
   entry: NamespaceEntry | undefined
 }
 
-/** @throws INVALID_ARGUMENT for a name that no entry can have, PERMISSION_DENIED outside of the caller's folders */
+/**
+ * Validates the names in a place, and checks that the caller may access it.
+ * @throws INVALID_ARGUMENT if a name is invalid
+ * @throws PERMISSION_DENIED if the place is outside the caller's folders
+ */
 export function checkNames(tree: NamespaceTree, place: Place): void {
   if (place.names.length > NAMES_MAX) {
     throw new DpsError('INVALID_ARGUMENT', `a path of ${place.names.length} names is too long`)
@@ -35,14 +42,20 @@ export function checkNames(tree: NamespaceTree, place: Place): void {
   }
 }
 
-/** The keys in a place below a bucket. Undefined if it isn't below one. */
+/**
+ * Returns the names that follow the bucket in a place, or undefined if the place is not inside a
+ * bucket.
+ */
 function keysIn(tree: NamespaceTree, { directoryId, names }: Place): readonly string[] | undefined {
   const [bucket = ''] = names
   if (directoryId === ROOT_DIRECTORY) return BUCKET.test(bucket) ? names.slice(1) : undefined
   return isBucketName(tree.directory(directoryId)?.name) ? names : undefined
 }
 
-/** A bucket has no folders: slashes are part of its keys. */
+/**
+ * Validates an S3 object key. Only one name is allowed, because a bucket has no folders and slashes
+ * are part of the key.
+ */
 function checkKeys(keys: readonly string[]): void {
   for (const key of keys) {
     const problem =
@@ -58,6 +71,10 @@ function checkKeys(keys: readonly string[]): void {
   if (keys.length > 1) throw new DpsError('INVALID_ARGUMENT', 'a bucket has no folders')
 }
 
+/**
+ * Validates a symlink target.
+ * @throws INVALID_ARGUMENT if it is empty, too long, not valid Unicode, or contains a NUL character
+ */
 export function checkTarget(target: string): void {
   const problem =
     target === ''
@@ -83,7 +100,11 @@ function textProblem(text: string, bytesMax: number): string | undefined {
   return Buffer.byteLength(text) > bytesMax ? `it is longer than ${bytesMax} bytes` : undefined
 }
 
-/** The id of the directory at a place. @throws NOT_FOUND, FAILED_PRECONDITION if it is not a directory */
+/**
+ * Returns the id of the directory at a place.
+ * @throws NOT_FOUND if it does not exist
+ * @throws FAILED_PRECONDITION if it, or one of its parents, is not a directory
+ */
 export function directoryAt(tree: NamespaceTree, place: Place): DirectoryId {
   checkAttached(tree, place.directoryId)
   let id = place.directoryId
@@ -97,9 +118,11 @@ export function directoryAt(tree: NamespaceTree, place: Place): DirectoryId {
 }
 
 /**
- * Finds the position of an entry. The entry may be missing, but its directory must exist.
+ * Resolves a place to its parent directory and name. The entry itself may be missing, but its
+ * parent must exist.
  *
- * @throws INVALID_ARGUMENT for the root, NOT_FOUND or FAILED_PRECONDITION for a parent directory
+ * @throws INVALID_ARGUMENT if the place is the root
+ * @throws NOT_FOUND or FAILED_PRECONDITION if a parent is missing or is not a directory
  */
 export function spotAt(tree: NamespaceTree, place: Place): Spot {
   tree.scope?.checkPlace(place)
@@ -114,11 +137,18 @@ function rootProblem(tree: NamespaceTree, place: Place): string {
   return `${pathOf(tree, place)} cannot be moved, removed or replaced`
 }
 
-/** @throws NOT_FOUND if the directory, or one above it, was removed */
+/**
+ * Checks that a directory is still part of the namespace.
+ * @throws NOT_FOUND if the directory or one of its ancestors was removed
+ */
 export function checkAttached(tree: NamespaceTree, id: DirectoryId): void {
   if (!isAttached(tree, id)) throw new DpsError('NOT_FOUND', 'the directory was removed')
 }
 
+/**
+ * Checks whether a directory is reachable from the root, meaning that neither it nor any ancestor
+ * was removed.
+ */
 export function isAttached(tree: NamespaceTree, id: DirectoryId): boolean {
   for (let at = id; at !== ROOT_DIRECTORY; ) {
     const record = at === DETACHED ? undefined : tree.directory(at)
@@ -128,7 +158,7 @@ export function isAttached(tree: NamespaceTree, id: DirectoryId): boolean {
   return true
 }
 
-/** Whether `id` is `ancestor` or a directory below it. */
+/** Checks whether the directory `id` is `ancestor` itself or one of its descendants. */
 export function isWithin(tree: NamespaceTree, id: DirectoryId, ancestor: DirectoryId): boolean {
   for (let at = id; ; ) {
     if (at === ancestor) return true
@@ -139,17 +169,23 @@ export function isWithin(tree: NamespaceTree, id: DirectoryId, ancestor: Directo
   }
 }
 
+/**
+ * Returns an entry's version, or 0 if there is no entry. A directory's version covers everything
+ * below it.
+ */
 export function versionOf(tree: NamespaceTree, entry: NamespaceEntry | undefined): number {
   if (entry === undefined) return 0
   if (entry.kind !== 'directory') return entry.version
   const { version = 0, treeVersion = 0 } = tree.directory(entry.directoryId) ?? {}
-  // A command raises `treeVersion` only at its end.
+  // A command updates `treeVersion` only when its draft is saved.
   return Math.max(version, treeVersion)
 }
 
 /**
- * @param isWhole true if changes below a directory count too
- * @throws ABORTED if the entry has another version, ALREADY_EXISTS if there should be none
+ * Checks an entry against its expected version. Does nothing if `expected` is undefined.
+ * @param isWhole true if changes below a directory also count as a mismatch
+ * @throws ABORTED if the entry has a different version
+ * @throws ALREADY_EXISTS if the entry exists although `expected` is 0
  */
 export function checkExpected(
   tree: NamespaceTree,
@@ -171,7 +207,10 @@ export function checkExpected(
   })
 }
 
-/** Like {@link directoryAt}. @throws also the errors of {@link checkExpected} */
+/**
+ * Returns the id of the directory at a place, after checking its expected version.
+ * @throws the errors of {@link directoryAt} and {@link checkExpected}
+ */
 export function expectedDirectory(
   tree: NamespaceTree,
   place: Place,
@@ -183,10 +222,15 @@ export function expectedDirectory(
   return directoryId
 }
 
+/** Returns the NOT_FOUND error for the path formed by the first `depth` names of a place. */
 export function notFound(tree: NamespaceTree, place: Place, depth = place.names.length): DpsError {
   return new DpsError('NOT_FOUND', `${pathOf(tree, place, depth)} does not exist`)
 }
 
+/**
+ * Returns the FAILED_PRECONDITION error for a path (the first `depth` names of a place) that is not
+ * a directory.
+ */
 export function notDirectory(
   tree: NamespaceTree,
   place: Place,
@@ -195,15 +239,17 @@ export function notDirectory(
   return new DpsError('FAILED_PRECONDITION', `${pathOf(tree, place, depth)} is not a directory`)
 }
 
+/** Returns the FAILED_PRECONDITION error for a place that was expected to be a file. */
 export function notFile(tree: NamespaceTree, place: Place): DpsError {
   return new DpsError('FAILED_PRECONDITION', `${pathOf(tree, place)} is not a file`)
 }
 
+/** Returns the FAILED_PRECONDITION error for a place that is unexpectedly a directory. */
 export function isDirectory(tree: NamespaceTree, place: Place): DpsError {
   return new DpsError('FAILED_PRECONDITION', `${pathOf(tree, place)} is a directory`)
 }
 
-/** The path as users write it, with the first `depth` names. */
+/** Returns the user-facing path of a place, including only its first `depth` names. */
 export function pathOf(tree: NamespaceTree, place: Place, depth = place.names.length): string {
   const above: string[] = []
   for (let at = place.directoryId; at !== ROOT_DIRECTORY && at !== DETACHED; ) {

@@ -1,12 +1,13 @@
 /**
- * Notes on disk which sealed keys have changed, so that a seal reads only these, also after a crash. The journal is
- * written in the same batches as the changes. Its keys follow those of the replicated state, and only this node has them.
+ * An on-disk journal of which sealed keys have changed, so that a seal needs to read only those
+ * keys, even after a crash. The journal is written in the same batches as the changes. Its keys
+ * sort after those of the replicated state, and are local to this node.
  *
  * | key | value |
  * |---|---|
- * | ff `h` | the {@link Head}, a u64 for each field |
- * | ff `k` u64 number | u64 index that the batch reached, then each changed key after its u16 length |
- * | ff `s` | u64 time, key: the {@link ComparedUpTo} |
+ * | ff `h` | the {@link Head}, as one u64 per field |
+ * | ff `k` u64 number | the u64 log index that the batch reached, then each changed key, prefixed with its u16 length |
+ * | ff `s` | the {@link ComparedUpTo}, as a u64 time followed by the key |
  */
 import {
   bytesOfKey,
@@ -28,52 +29,67 @@ import { isSealed } from './sealed-rows.js'
 const HEAD_KEY = '\xffh'
 const COMPARED_KEY = '\xffs'
 const U64_BYTES = 8
-/** About two million keys. If no seal follows them, the oldest are dropped, and the next seal compares everything. */
+/**
+ * Maximum size of the journal, enough for about two million keys. If it fills up before a seal, the
+ * oldest rows are dropped and the next seal compares the whole state.
+ */
 const BYTES_MAX = 64 * 2 ** 20
-/** Counted for each row besides its value. */
+/** Overhead, in bytes, that is counted for each row in addition to its value. */
 const ROW_OVERHEAD_BYTES = 32
-/** Rows that one batch drops. Reading them takes a few milliseconds. */
+/** Maximum number of rows that one batch drops. Reading this many takes a few milliseconds. */
 const DROPPED_MAX = 512
 
 interface Head {
-  /** The journal has all changes after this index, up to `through`. */
+  /** The journal covers all changes after this log index, up to and including `through`. */
   from: number
   through: number
-  /** The number of the oldest row, and the one after the newest. */
+  /** Row numbers: `first` is the oldest row, and `next` is one past the newest. */
   first: number
   next: number
   bytes: number
 }
 
-/** How far the seals have come in comparing the rows that have not changed with their pages. */
+/** Progress of the rolling check in which seals compare unchanged rows with their pages. */
 export interface ComparedUpTo {
-  /** The time of the last of these seals, in milliseconds since the epoch. */
+  /** Time of the last seal that ran a comparison, in milliseconds since the Unix epoch. */
   timeMs: number
-  /** The next comparison begins here. Empty: at the first key. */
+  /** The key at which the next comparison starts. An empty key means the beginning. */
   key: KeyText
 }
 
+/**
+ * Adds the journal's rows to each batch that is written to the state, and trims the rows that are
+ * no longer needed.
+ */
 export class ChangeJournal {
   readonly #bytesMax: number
-  /** The changes up to this index are no longer needed. */
+  /** Log index of the latest stored sealed state. Changes up to this index are no longer needed. */
   #storedIndex = 0
-  /** Waits for the next batch. */
+  /** Comparison progress that will be written with the next batch. */
   #compared: ComparedUpTo | undefined
 
   constructor(bytesMax = BYTES_MAX) {
     this.#bytesMax = bytesMax
   }
 
-  /** Call it when the pages of the state at this index are stored. */
+  /**
+   * Records that the pages of the state at `index` have been stored, so that older journal rows can
+   * be dropped.
+   */
   noteStored(index: number, compared?: ComparedUpTo): void {
     this.#storedIndex = index
     this.#compared = compared
   }
 
-  /** The rows that go into a batch of the state. @throws DATA_LOSS */
+  /**
+   * Returns the journal writes to include in a batch of state changes.
+   *
+   * @throws DATA_LOSS if a journal row is corrupt
+   */
   writesFor({ store, keys, from, through }: LocalBatch): StoreWrite[] {
     const head = decodeHead(valueIn(store, HEAD_KEY))
-    // The state has changed without this journal: it was received, rebuilt or recovered.
+    // A gap means that the state changed without going through the journal: it was received,
+    // rebuilt or recovered.
     if (head.through !== from) head.from = from
     head.through = through
     const writes: StoreWrite[] = []
@@ -102,10 +118,10 @@ export class ChangeJournal {
 }
 
 /**
- * The sealed keys that were written after the index `since`, and perhaps a few more.
+ * Returns the sealed keys that were written after the log index `since`, and possibly a few more.
  *
- * @returns undefined if the journal doesn't have them all
- * @throws DATA_LOSS
+ * @returns undefined if the journal doesn't cover all of those changes
+ * @throws DATA_LOSS if a journal row is corrupt
  */
 export async function changedSince(
   snapshot: StoredSnapshot,
@@ -130,7 +146,10 @@ export async function changedSince(
   return rows === next - first ? keys : undefined
 }
 
-/** Undefined until pages were made from this state. */
+/**
+ * Returns the progress of the rolling comparison, or undefined if no pages have been built from
+ * this state yet.
+ */
 export function comparedUpTo(snapshot: StoredSnapshot): ComparedUpTo | undefined {
   const value = snapshot.get(COMPARED_KEY)
   return value && { timeMs: readU64(value, 0), key: textOfKey(value.subarray(U64_BYTES)) }

@@ -1,37 +1,51 @@
-/** Notes where the sealed part of the state has changed, so that a seal reads only these places. */
+/**
+ * Tracks which sealed keys have changed, so that a seal needs to read only those parts of the
+ * state.
+ */
 import type { KeyText } from '../machine/index.js'
 
-/** Limits the memory. */
+/** Maximum number of keys to track, which bounds memory use. */
 const KEYS_MAX = 100_000
-/** The subject of a key and a u64. All entries of a folder begin with the same ones. */
+/**
+ * Length of a key's subject prefix plus a u64. All entries of a folder share a prefix of this
+ * length.
+ */
 const FOLDER_CHARS = 10
 
 /**
- * When there are too many keys, only their beginnings are kept: first the folders of changed entries, then ever larger
- * groups of folders.
+ * A bounded set of changed keys. When there are too many keys, only their prefixes are kept: first
+ * one per folder with changed entries, and then one per increasingly large group of folders.
  */
 export class ChangedKeys {
   readonly #keysMax: number
   #keys = new Set<KeyText>()
   #chars = Number.POSITIVE_INFINITY
 
-  /** @param keysMax at least twice the number of sealed subjects */
+  /**
+   * Creates an empty set.
+   *
+   * @param keysMax must be at least twice the number of sealed subjects
+   */
   constructor(keysMax = KEYS_MAX) {
     this.#keysMax = keysMax
   }
 
-  /** False if {@link sorted} returns prefixes. Any key that begins with one of them may have changed. */
+  /**
+   * True if {@link sorted} returns complete keys. If false, it returns prefixes, and any key that
+   * starts with one of them may have changed.
+   */
   get areWhole(): boolean {
     return this.#chars === Number.POSITIVE_INFINITY
   }
 
+  /** Adds a key, and shortens all keys to prefixes if the set has grown too large. */
   add(key: KeyText): void {
     this.#keys.add(key.slice(0, this.#chars))
     if (this.#keys.size <= this.#keysMax) return
     while (this.#keys.size > this.#keysMax / 2) this.#cut(Math.min(FOLDER_CHARS, this.#chars - 1))
   }
 
-  /** No prefix begins with another one. */
+  /** Returns the keys or prefixes in ascending order. Prefixes never overlap. */
   sorted(): KeyText[] {
     const keys = [...this.#keys].sort()
     if (this.areWhole) return keys

@@ -1,12 +1,13 @@
 /**
- * The files of a checkpoint, in `raft/checkpoint/`:
+ * Reads, verifies and restores the files of a checkpoint, which are stored in `raft/checkpoint/`:
  *
  * | name | content |
  * |---|---|
- * | `snapshot-<index>-<term>` | the state at that log entry: the pieces of a snapshot, each after its u32 length |
- * | `log-<first>-<last>-<term of the last>` | a segment: these entries of the log, with a checksum |
+ * | `snapshot-<index>-<term>` | the state at that log entry: the pieces of a snapshot, each prefixed with its u32 length |
+ * | `log-<first>-<last>-<term of the last>` | a segment: that range of log entries, with a checksum |
  *
- * Both kinds are written under another name, synced and renamed, and never change afterwards.
+ * Both kinds of file are written under a temporary name, synced and renamed, and are immutable
+ * afterwards.
  */
 import { open, readdir, readFile, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -27,7 +28,7 @@ import {
   PIECE_BYTES_MAX,
 } from '../machine/index.js'
 
-/** The name of the folder. It is beside the state of the replica. */
+/** Name of the checkpoint folder, which is stored next to the replica's state. */
 export const CHECKPOINT_DIRECTORY = 'checkpoint'
 const LENGTH_BYTES = 4
 
@@ -36,7 +37,7 @@ export interface LogPoint {
   term: number
 }
 
-/** `index` and `term` are those of the last entry that the file covers. */
+/** A snapshot or segment file. `index` and `term` identify the last log entry that it covers. */
 export interface CheckpointFile extends LogPoint {
   name: string
   bytes: number
@@ -48,26 +49,34 @@ export interface Segment extends CheckpointFile {
 
 /** The newest snapshot, and the segments that follow it without a gap. */
 export interface Chain {
-  /** Undefined if the chain begins with the empty state. */
+  /** The snapshot, or undefined if the chain starts from the empty state. */
   snapshot: CheckpointFile | undefined
   segments: Segment[]
-  /** The last entry that it covers. */
+  /** The last log entry that the chain covers. */
   end: LogPoint
 }
 
-/** The part of a log that decides whether it continues a chain. */
+/** The parts of a Raft log that determine whether it continues a checkpoint chain. */
 export type LogTail = Pick<LogContents, 'snapshot'> & { entries: readonly Entry[] }
 
+/** Returns the file name for a snapshot of the state at the given log entry. */
 export function snapshotName({ index, term }: LogPoint): string {
   return `snapshot-${index}-${term}`
 }
 
+/**
+ * Returns the file name for a segment with the given log entries, of which there must be at least
+ * one.
+ */
 export function segmentName(entries: readonly Entry[]): string {
   const { index, term } = entries.at(-1)!
   return `log-${entries[0]!.index}-${index}-${term}`
 }
 
-/** Lists the chain in a folder, which need not exist. Reads no file. */
+/**
+ * Determines the checkpoint chain from the file names in a folder, without reading the files. The
+ * folder doesn't have to exist.
+ */
 export async function readChain(folder: string): Promise<Chain> {
   const snapshots: CheckpointFile[] = []
   const all: Segment[] = []
@@ -89,7 +98,7 @@ export async function readChain(folder: string): Promise<Chain> {
   return chain
 }
 
-/** The names of all files in a folder, which need not exist. */
+/** Returns the names of all files in a folder, or an empty array if the folder doesn't exist. */
 export function namesIn(folder: string): Promise<string[]> {
   return readdir(folder).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'ENOENT') throw error
@@ -98,10 +107,11 @@ export function namesIn(folder: string): Promise<string[]> {
 }
 
 /**
- * How a log relates to the end of a chain.
+ * Determines whether a log continues from the end of a checkpoint chain.
  *
- * @returns `gap` if entries between the two are missing, and `foreign` if the log doesn't have the chain's last entry, for
- * example because the directory was restored from a backup over newer files
+ * @returns `continues` if it does, `gap` if entries are missing between the two, or `foreign` if
+ *   the log doesn't contain the chain's last entry, for example because the directory was restored
+ *   from a backup over newer files
  */
 export function fitOf(
   end: LogPoint,
@@ -109,13 +119,18 @@ export function fitOf(
 ): 'continues' | 'gap' | 'foreign' {
   const first = entries[0]?.index ?? snapshot.index + 1
   if (end.index < first - 1) return 'gap'
-  // The log doesn't know the term of the entry before its first one, unless the snapshot ends there.
+  // The log doesn't know the term of the entry before its first one, unless the snapshot ends
+  // there.
   if (end.index === first - 1 && end.index !== snapshot.index) return 'continues'
   const known = end.index === snapshot.index ? snapshot : entries[end.index - first]
   return known?.term === end.term ? 'continues' : 'foreign'
 }
 
-/** Adds the length before each piece of a snapshot. @param pace awaited after each piece */
+/**
+ * Prefixes each piece of a snapshot with its length.
+ *
+ * @param pace awaited after each piece
+ */
 export async function* framed(
   pieces: AsyncIterable<Uint8Array>,
   pace: () => Promise<void>,
@@ -129,7 +144,11 @@ export async function* framed(
   }
 }
 
-/** Reads the pieces of a snapshot, and verifies each one. @throws DATA_LOSS, and the errors of the file system */
+/**
+ * Reads and verifies the pieces of a snapshot file.
+ *
+ * @throws DATA_LOSS if the file is missing or corrupt. Other file system errors pass through
+ */
 async function* piecesOf(path: string): AsyncGenerator<Uint8Array> {
   const file = await open(path).catch((error) => corrupt(path, error))
   const read = async (length: number) => {
@@ -153,7 +172,11 @@ async function* piecesOf(path: string): AsyncGenerator<Uint8Array> {
   }
 }
 
-/** Reads the entries of a segment, and verifies them. @throws DATA_LOSS, and the errors of the file system */
+/**
+ * Reads and verifies the log entries in a segment file.
+ *
+ * @throws DATA_LOSS if the file is missing or corrupt. Other file system errors pass through
+ */
 export async function entriesOf(
   folder: string,
   { name, first }: Pick<Segment, 'name' | 'first'>,
@@ -167,10 +190,10 @@ export async function entriesOf(
 }
 
 /**
- * Reads all files of a chain.
+ * Reads and verifies all files of a checkpoint chain.
  *
  * @param pace awaited after each piece and each segment
- * @throws DATA_LOSS, and the errors of the file system
+ * @throws DATA_LOSS if a file is missing or corrupt. Other file system errors pass through
  */
 export async function verifyChain(
   folder: string,
@@ -188,7 +211,11 @@ export async function verifyChain(
   }
 }
 
-/** A checkpoint is only a copy, so a file that is missing or can't be read counts as corrupt. Other errors pass through. */
+/**
+ * Rethrows an error as DATA_LOSS if it means that the file is corrupt, missing or unreadable. All
+ * three count as corruption, because a checkpoint is only a copy. Other errors are rethrown
+ * unchanged.
+ */
 function corrupt(path: string, cause: unknown): never {
   const { code = '', message } = cause as NodeJS.ErrnoException
   if (!['DATA_LOSS', 'ENOENT', 'EIO'].includes(code)) throw cause
@@ -196,23 +223,29 @@ function corrupt(path: string, cause: unknown): never {
 }
 
 export interface RestoreInit {
-  /** The folder of the checkpoint, which is only read. */
+  /** The checkpoint folder, which is not modified. */
   from: string
-  /** A folder that is replaced. It gets the state in a folder of its own. */
+  /** The destination folder, whose contents are replaced. The state is written to a subfolder. */
   to: string
-  /** The configuration at index 0. */
+  /** The Raft configuration at log index 0. */
   boot: Configuration
   log: Pick<LogContents, 'snapshot' | 'entries' | 'damaged'>
-  /** An index up to which the entries of the log are known to be committed. @default that of its snapshot */
+  /**
+   * The index up to which the log's entries are known to be committed.
+   *
+   * @default the index of the log's snapshot
+   */
   committed?: number
 }
 
 /**
- * Builds a state from a checkpoint. It is durable, and new enough for the log to bring it up to date. A checkpoint that the
- * log doesn't continue is refused, because an older state would undo purges and revocations.
+ * Rebuilds a state from a checkpoint. The result is durable, and recent enough for the log to bring
+ * it up to date. A checkpoint that the log doesn't continue is rejected, because an older state
+ * would undo purges and revocations.
  *
  * @returns the generation of the new state in `to`
- * @throws DATA_LOSS if the checkpoint is corrupt, or entries are missing between it and the log. RESOURCE_EXHAUSTED
+ * @throws DATA_LOSS if the checkpoint is corrupt, or entries are missing between it and the log
+ * @throws RESOURCE_EXHAUSTED if the disk is full
  */
 export async function restoreState({
   from,
@@ -223,7 +256,8 @@ export async function restoreState({
 }: RestoreInit): Promise<number> {
   const { snapshot, segments, end } = await readChain(from)
   const fit = fitOf(end, log)
-  // A damaged log may have lost the end of the chain. The replica then knows that it is missing entries.
+  // A corrupt log may have lost the chain's last entry. In that case the replica knows that it is
+  // missing entries.
   if (fit === 'gap' || (fit === 'foreign' && !log.damaged))
     throw new DpsError('DATA_LOSS', `${from} has no copy of the state that the log continues`)
   await rm(to, { recursive: true, force: true })

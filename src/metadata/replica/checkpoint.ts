@@ -1,17 +1,22 @@
 /**
- * Keeps a second copy of a replica's state, so that the replica can rebuild a corrupt state without any other member.
+ * Keeps a second copy of a replica's state, so that the replica can rebuild a corrupt state without
+ * help from another member.
  *
- * The copy is a snapshot in a file of its own, plus all log entries since then. Raft's log is held in memory and read at each
- * start, so it can't keep that many entries. Instead they move to segment files beside the snapshot before they leave the log.
+ * The copy consists of a snapshot file plus all log entries since that snapshot. The Raft log is
+ * held in memory and read at every start, so it can't retain that many entries. Instead, entries
+ * are archived in segment files next to the snapshot before they are dropped from the log.
  *
  * Invariants:
  *
- * 1. The snapshot, the segments and the log have no gap between them. If they do, after an update from 0.2.0 or a snapshot from
- *    the leader, a new snapshot is written at once, and {@link StateCheckpoint.problem} reports a failure to do so.
- * 2. A file is deleted only after its replacement was read back, and the state's tables were found intact after that. On a
- *    disk without space for both, the old files go first, if the state's tables are intact.
- * 3. A new snapshot is written when the segments have half the size of the last one. So the work follows the number of
- *    changes, and the checkpoint takes at most about 1.5 times the size of the state.
+ * - There is no gap between the snapshot, the segments and the log. If a gap appears, after an
+ *   update from 0.2.0 or after installing a snapshot from the leader, a new snapshot is written
+ *   immediately, and {@link StateCheckpoint.problem} reports any failure to do so.
+ * - A file is deleted only after its replacement has been read back and the state's tables have
+ *   then been found intact. If the disk has no space for both, the old files are deleted first,
+ *   provided that the state's tables are intact.
+ * - A new snapshot is written when the segments reach half the size of the last one. The work is
+ *   therefore proportional to the number of changes, and the checkpoint takes at most about 1.5
+ *   times the size of the state.
  *
  * See docs/decisions/0160-recovery-from-corruption.md.
  */
@@ -53,20 +58,32 @@ import {
   verifyChain,
 } from './checkpoint-files.js'
 
-/** An empty file that asks for a new snapshot, even after a restart. */
+/** Name of an empty marker file that requests a new snapshot, even across a restart. */
 const OUTDATED_FILE = 'outdated'
-/** An empty file whose time of modification says when the others were last verified. */
+/**
+ * Name of an empty marker file whose modification time records when the checkpoint was last
+ * verified.
+ */
 const VERIFIED_FILE = 'verified'
 const VERIFY_EVERY_MS = 7 * DAY_MS
-/** The size of the segments at which a new snapshot is due, relative to the size of the last one. */
+/**
+ * Total size of the segments at which a new snapshot is due, as a fraction of the last snapshot's
+ * size.
+ */
 const SEGMENTS_SHARE = 0.5
-/** The share of the time in which a snapshot is written or read. */
+/** Maximum fraction of the time spent writing or reading a snapshot. */
 const TIME_SHARE = 0.25
-/** The machine may have slept during the work. */
+/**
+ * Maximum length of a pause between pieces of work. The measured work time is too long if the
+ * machine was suspended.
+ */
 const REST_MS_MAX = 1_000
-/** Free space that a snapshot leaves for the log and the state. */
+/** Free space, in bytes, that a snapshot must leave for the log and the state. */
 const SPARE_BYTES = 16 * 2 ** 20
-/** Purges come in series, and one snapshot covers them all. */
+/**
+ * Delay before a requested snapshot is written. Purges tend to come in bursts, and one snapshot
+ * covers them all.
+ */
 const RENEW_WITHIN_MS = 1_000
 
 export interface CheckpointComponents {
@@ -78,21 +95,32 @@ export interface CheckpointComponents {
   log: Log
 }
 
+/**
+ * Maintains a replica's checkpoint in the background: archives log entries, writes new snapshots
+ * and verifies the files weekly.
+ */
 export class StateCheckpoint implements LogArchive {
   readonly #components: CheckpointComponents
   readonly #folder: string
   readonly #worker: PacedWorker
-  /** Changes and listings of the folder. The contents of a snapshot are written outside of it. */
+  /**
+   * Serializes changes to the folder and listings of it. The contents of a snapshot are written
+   * outside of this queue.
+   */
   readonly #changing = new SerialQueue()
-  /** As of the last change of the folder. */
+  /** The checkpoint chain as of the last change to the folder. */
   #chain: Chain = { snapshot: undefined, segments: [], end: { index: 0, term: 0 } }
-  /** Counts the calls of {@link renew}. */
+  /** Number of calls to {@link renew} so far. */
   #requests = 0
   #isOutdated = false
   #isCorrupt = false
   #failure: DpsError | undefined
 
-  /** @param folder created when it is needed */
+  /**
+   * Creates the checkpoint manager without accessing the disk.
+   *
+   * @param folder the checkpoint folder, which is created on demand
+   */
   constructor(components: CheckpointComponents, folder: string) {
     this.#components = components
     this.#folder = folder
@@ -108,12 +136,18 @@ export class StateCheckpoint implements LogArchive {
     })
   }
 
-  /** Whether the state could be rebuilt now, as far as that is known without reading the files. */
+  /**
+   * True if the state could be rebuilt from the checkpoint now, as far as is known without reading
+   * the files.
+   */
   get isComplete(): boolean {
     return !this.#isCorrupt && this.#chain.end.index + 1 >= this.#components.firstIndex()
   }
 
-  /** Why the checkpoint is missing or outdated. Undefined if it isn't, or while the first attempt to replace it is running. */
+  /**
+   * Returns an error that explains why the checkpoint is missing or outdated. Returns undefined if
+   * it is up to date, or while the first attempt to replace it is still running.
+   */
   problem(): DpsError | undefined {
     const failure = this.#failure
     if (failure === undefined || (this.isComplete && !this.#isOutdated)) return undefined
@@ -124,6 +158,10 @@ export class StateCheckpoint implements LogArchive {
     return new DpsError(failure.code, `${what}: ${failure.message}`, { hint })
   }
 
+  /**
+   * Loads the existing checkpoint and deletes unfinished files. Deletes the whole checkpoint if it
+   * doesn't belong to `log`.
+   */
   async open(log: LogTail): Promise<void> {
     await this.#change(async () => {
       const names = await namesIn(this.#folder)
@@ -133,15 +171,21 @@ export class StateCheckpoint implements LogArchive {
     })
   }
 
+  /** Starts the background worker that writes and verifies snapshots. */
   start(): void {
     this.#worker.start()
   }
 
+  /** Stops the background worker and waits for pending changes to the folder. */
   async stop(): Promise<void> {
     await this.#worker.stop()
     await this.#changing.settled()
   }
 
+  /**
+   * Archives log entries in a segment file before they are dropped from the Raft log. Entries that
+   * the checkpoint already covers are skipped.
+   */
   async keep(entries: readonly Entry[]): Promise<void> {
     try {
       await this.#change(() => this.#writeSegment(entries, this.#chain.end.index))
@@ -150,7 +194,10 @@ export class StateCheckpoint implements LogArchive {
     }
   }
 
-  /** Writes the entries after this index, and reads them back. */
+  /**
+   * Writes the entries after the index `after` to a segment file, and verifies the file by reading
+   * it back.
+   */
   async #writeSegment(entries: readonly Entry[], after: number): Promise<void> {
     const added = entries.filter(({ index }) => index > after)
     if (added.length === 0) return
@@ -163,7 +210,10 @@ export class StateCheckpoint implements LogArchive {
     })
   }
 
-  /** Replaces the checkpoint soon, because the state has dropped something that must not stay on the disk, or was replaced. */
+  /**
+   * Schedules a new snapshot, because the state has been replaced or has dropped data that must not
+   * remain on disk.
+   */
   renew(): void {
     this.#requests++
     if (!this.#isOutdated) {
@@ -174,19 +224,26 @@ export class StateCheckpoint implements LogArchive {
     this.#worker.wakeWithin(RENEW_WITHIN_MS)
   }
 
-  /** Deletes the checkpoint, because the state from which it was made is wrong. Call it only while it is stopped. */
+  /**
+   * Deletes the checkpoint, because the state that it was created from is wrong. Call this only
+   * while the worker is stopped.
+   */
   async discard(): Promise<void> {
     await this.#change(() => rm(this.#folder, { recursive: true, force: true }))
   }
 
-  /** Reads all files now. A corrupt checkpoint is replaced in the background. @throws the errors of the file system */
+  /**
+   * Verifies all checkpoint files now. A corrupt checkpoint is replaced in the background.
+   *
+   * @throws file system errors that don't indicate corruption
+   */
   async verify(options: AbortOptions = {}): Promise<void> {
     const { snapshot, segments } = await this.#change(async () => {})
     try {
       await verifyChain(this.#folder, { snapshot, segments }, this.#pacer(options))
     } catch (err) {
       if (toDpsError(err).code !== 'DATA_LOSS') throw err
-      // A new snapshot has replaced these files meanwhile.
+      // A new snapshot has replaced these files in the meantime.
       if (this.#chain.snapshot?.name !== snapshot?.name) return
       const { log } = this.#components
       log.warn(
@@ -208,7 +265,7 @@ export class StateCheckpoint implements LogArchive {
     if (this.#isOutdated || !this.isComplete || hasGrown) await this.#writeSnapshot(options)
     else if (end.index > 0) {
       const verified = await stat(join(this.#folder, VERIFIED_FILE)).catch(() => undefined)
-      // The clock may have been set back.
+      // Use the absolute difference, because the clock may have been turned back.
       if (Math.abs(clock.now() - (verified?.mtimeMs ?? 0)) > VERIFY_EVERY_MS)
         await this.verify(options)
     }
@@ -232,7 +289,8 @@ export class StateCheckpoint implements LogArchive {
       )
       const written = { snapshot: { name: unverified }, segments: [] }
       await verifyChain(this.#folder, written, this.#pacer(options))
-      // A table that has become corrupt since it was first read may have hidden rows from this snapshot.
+      // A table that became corrupt after it was first read may have caused this snapshot to miss
+      // rows.
       await state.scrub(options)
       await this.#change(() => this.#adopt(unverified, name, { index, requests }))
     } finally {
@@ -240,11 +298,11 @@ export class StateCheckpoint implements LogArchive {
     }
   }
 
-  /** Makes a verified snapshot the newest one, and deletes the files that it replaces. */
+  /** Installs a verified snapshot as the newest one, and deletes the files that it replaces. */
   async #adopt(from: string, name: string, made: { index: number; requests: number }) {
     await renamePath(join(this.#folder, from), join(this.#folder, name))
     await syncFolder(this.#folder)
-    // A compaction meanwhile may have archived entries from both sides of the snapshot.
+    // A concurrent log compaction may have archived a segment that spans the snapshot's index.
     for (const segment of (await readChain(this.#folder)).segments) {
       if (segment.first > made.index) continue
       const entries = await entriesOf(this.#folder, segment)
@@ -260,7 +318,10 @@ export class StateCheckpoint implements LogArchive {
     await this.#remove([OUTDATED_FILE])
   }
 
-  /** A snapshot must not take the space that the log needs. If necessary, the old files make way for it. */
+  /**
+   * Ensures that a new snapshot won't use up the free space that the log needs, deleting the old
+   * checkpoint files if necessary.
+   */
   async #makeRoom(options: AbortOptions): Promise<void> {
     const state = this.#components.state()
     const neededBytes = (await state.sizeBytes()) + SPARE_BYTES
@@ -279,7 +340,10 @@ export class StateCheckpoint implements LogArchive {
     })
   }
 
-  /** Returns a function that rests in proportion to the work since its last call, so that requests stay fast. */
+  /**
+   * Returns a function that pauses in proportion to the work done since its last call, so that
+   * requests stay fast.
+   */
   #pacer(options: AbortOptions): () => Promise<void> {
     const { clock } = this.#components
     let startedMs = clock.monotonicMs()
@@ -290,7 +354,7 @@ export class StateCheckpoint implements LogArchive {
     }
   }
 
-  /** Runs a change of the folder, and then lists it again. */
+  /** Runs a change to the folder, and then re-reads the checkpoint chain. */
   #change(work: () => Promise<void>): Promise<Chain> {
     return this.#changing.run(async () => {
       try {

@@ -1,4 +1,7 @@
-/** One member's copy of the log and the state, with the pages of its sealed states. */
+/**
+ * One member's copy of the Raft log and the replicated state, along with the pages of its sealed
+ * states.
+ */
 export { CHECKPOINT_DIRECTORY, restoreState } from './checkpoint-files.js'
 export { CurrentReplica } from './current-replica.js'
 export { PageStore, type SealedVersion } from './page-store.js'

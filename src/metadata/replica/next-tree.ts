@@ -1,4 +1,4 @@
-/** Computes the tree of a sealed state from the tree of the state before. */
+/** Computes the tree of a sealed state incrementally from the previous state's tree. */
 import { batches } from '../../base/index.js'
 import {
   type CutRule,
@@ -23,15 +23,18 @@ import type { ChangedKeys } from './changed-keys.js'
 import type { NextVersion, PageStore, SealedVersion } from './page-store.js'
 import { sealedRows, sealedValueOf } from './sealed-rows.js'
 
-/** Changed rows that are in memory together. Their pages are written before the next ones are changed. */
+/**
+ * Maximum number of changed rows held in memory at once. The pages for one batch are written before
+ * the next batch is applied.
+ */
 const CHANGES_TOGETHER = 10_000
 
-/** Called after each small piece of work. It may rest. */
+/** A callback that is invoked after each small unit of work, and may pause to throttle it. */
 export type Pace = () => Promise<void> | undefined
 
 export interface SealedState {
   readonly snapshot: StoredSnapshot
-  /** The keys that may differ from the version before. Undefined if they are not known. */
+  /** The keys that may differ from the previous version, or undefined if they are unknown. */
   readonly changes: ChangedKeys | undefined
 }
 
@@ -43,9 +46,10 @@ export interface NextTreeInit {
 }
 
 /**
- * Reads only the places that have changed since `last`, or the whole state if they are not known.
+ * Computes the tree for a newly sealed state. Reads only the keys that have changed since `last`,
+ * or the whole state if those are unknown.
  *
- * @throws DATA_LOSS if a page or a record is damaged
+ * @throws DATA_LOSS if a page or a record is corrupt
  */
 export async function nextTree(
   last: SealedVersion,
@@ -69,7 +73,7 @@ export async function nextTree(
   return { root, added, staged, removed }
 }
 
-/** The rows that differ from the last stored version, in the order of their keys. */
+/** Yields the rows that differ from the last stored version, in key order. */
 async function* changesSince(
   last: SealedVersion,
   pages: PageSource,
@@ -86,11 +90,12 @@ async function* changesSince(
 }
 
 /**
- * Compares some rows of the last version with the state, and adds those that differ to `changes`. So a record that is
- * wrong on one member gets into its root, although no command has changed it.
+ * Compares a range of rows in the last version with the current state, and adds the keys that
+ * differ to `changes`. This way, a record that is wrong on one member affects that member's root
+ * even if no command has changed it.
  *
- * @param part so many rows from this key on
- * @returns the key after the part. Empty after the last row
+ * @param part the key to start at, and the number of rows to compare
+ * @returns the first key after the range, or an empty string if the range included the last row
  */
 export async function comparePart(
   last: SealedVersion,
@@ -112,7 +117,7 @@ export async function comparePart(
   return end === undefined ? '' : textOfKey(end)
 }
 
-/** Compares the rows in a range. */
+/** Yields the changes that turn the tree's rows in `range` into the snapshot's rows. */
 async function* differences(
   cursor: TreeCursor,
   snapshot: StoredSnapshot,

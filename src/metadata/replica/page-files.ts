@@ -1,65 +1,85 @@
 /**
- * The files of a page store: two LevelDB databases. One contains only pages, under growing numbers. LevelDB writes
- * such records twice, to its log and to a table, and never merges the tables. The other one, the index, has hashes as
- * keys. So its tables are merged again and again, but they are small.
+ * The files of a page store, which are two LevelDB databases. The first contains only pages, keyed
+ * by increasing numbers. LevelDB writes such records just twice, to its log and to a table, and
+ * never has to merge the tables. The second, the index, is keyed by hashes, so its tables are
+ * merged repeatedly, but they are small.
  *
- * Deleting some pages makes LevelDB write most of the others again. So pages are only noted as free, and deleted
- * once there are more than twice as many as the others: one window of numbers after the other, so that no seal writes all pages.
+ * Deleting even a few pages makes LevelDB rewrite most of the others. Pages are therefore only
+ * marked as free at first, and are deleted once there are more than twice as many free pages as
+ * used ones. Deletion proceeds one window of page numbers at a time, so that no single seal
+ * rewrites all pages.
  *
  * | database | key | value |
  * |---|---|---|
  * | pages | `p/` number | a page |
- * | index | `f/` number | empty: this page is free |
- * | index | `n/` | u64 number of the next page, u64 pages in use, u64 free pages, u64 number at which the next window begins |
- * | index | others | those of the page store |
+ * | index | `f/` number | empty; marks the page as free |
+ * | index | `n/` | u64 next page number, u64 pages in use, u64 free pages, u64 page number at which the next window starts |
+ * | index | others | the records of the page store |
  */
 import { join } from 'node:path'
 import { memoryFor } from '../../base/index.js'
 import { type KeySpan, type LevelDbInit, levelError, type ScrubbedDb } from '../../leveldb/index.js'
 import { bytesOfKey, keyOf, rangeOf, readU64 } from '../machine/index.js'
 
-/** In the directory of the pages. */
+/** Name of the index database's directory, which is inside the pages directory. */
 const INDEX_DIRECTORY = 'index'
 const PAGES = rangeOf('p/')
 const COUNTS = bytesOfKey(keyOf('n/'))
 const FREE_FACTOR = 2
-/** So few take little space, and deleting them takes as long as a few seals. */
+/**
+ * Number of free pages below which none are deleted. They take little space, and deleting them
+ * costs as much as a few seals.
+ */
 const FREE_MIN = 1000
 const MIB = 2 ** 20
 const PAGES_INIT = { writeBufferSize: 4 * MIB, maxFileSize: 8 * MIB, cacheSize: 4 * MIB }
-/** Each time the buffer is full, LevelDB writes most of the index again. */
+/**
+ * Returns the index database's options. Its write buffer is sized separately, because LevelDB
+ * rewrites most of the index each time the buffer fills up.
+ */
 const indexInit = () => ({ ...PAGES_INIT, writeBufferSize: memoryFor('historyWrites') })
-/** Stored pages in one window. They fill about two tables. */
+/** Number of stored pages in one deletion window, which corresponds to about two tables. */
 const WINDOW_PAGES = 8192
-/** Pages in the windows of one call, for each page that was freed. So a round ends before the free pages have doubled. */
+/**
+ * Number of pages that `deleteFree` scans for each page that was freed. At this rate, a full pass
+ * completes before the number of free pages has doubled.
+ */
 const VISITED_FACTOR = 4
 const SYNC = { sync: true } as object
 
 interface Counts {
-  /** The number of the next page. */
+  /** The number to assign to the next new page. */
   next: number
   used: number
   free: number
-  /** The number at which the next window begins. */
+  /** The page number at which the next deletion window starts. */
   window: number
 }
 
-/** Changes that are written together. */
+/** A set of changes to the pages and the index that are written atomically. */
 export interface PageBatch {
   /** Adds a record to the index. */
   put(key: Uint8Array, value: Uint8Array): void
-  /** Deletes a record of the index. */
+  /** Deletes a record from the index. */
   del(key: Uint8Array): void
-  /** @returns its number */
+  /**
+   * Adds a page.
+   *
+   * @returns the number assigned to the page
+   */
   addPage(bytes: Uint8Array): number
   replacePage(number: number, bytes: Uint8Array): void
   freePage(number: number): void
-  /** Uses a free page again. It must not have been deleted. */
+  /** Marks a free page as used again. The page must not have been deleted yet. */
   keepPage(number: number): void
 }
 
 export type OpenDb = (path: string, init: LevelDbInit) => Promise<ScrubbedDb>
 
+/**
+ * Stores numbered pages and their index in two LevelDB databases, and reclaims the space of free
+ * pages incrementally.
+ */
 export class PageFiles {
   readonly #path: string
   readonly #pages: ScrubbedDb
@@ -72,7 +92,12 @@ export class PageFiles {
     this.#index = index
   }
 
-  /** @throws DATA_LOSS if the files are damaged, RESOURCE_EXHAUSTED if the disk is full */
+  /**
+   * Opens both databases, and deletes any unindexed pages that a crash left behind.
+   *
+   * @throws DATA_LOSS if the files are corrupt
+   * @throws RESOURCE_EXHAUSTED if the disk is full
+   */
   static async open(path: string, openDb: OpenDb): Promise<PageFiles> {
     const pages = await openDb(path, PAGES_INIT)
     try {
@@ -94,7 +119,7 @@ export class PageFiles {
     if (counts !== undefined) {
       const [next, used, free] = [readU64(counts, 0), readU64(counts, 8), readU64(counts, 16)]
       this.#counts = { next, used, free, window: counts.length > 24 ? readU64(counts, 24) : 0 }
-      // A crash can leave pages that the index doesn't know.
+      // A crash can leave pages that are not in the index.
       const unknown = { gte: keyOfPage(next), lt: PAGES.lt }
       await this.#pages.verify([unknown])
       if ((await this.#pages.keys({ ...unknown, limit: 1 }).all()).length === 0) return
@@ -108,11 +133,12 @@ export class PageFiles {
     }
   }
 
-  /** Reads a record of the index. */
+  /** Returns a record from the index, or undefined if the key doesn't exist. */
   get(key: Uint8Array): Uint8Array | undefined {
     return this.#read(this.#index, key)
   }
 
+  /** Returns the stored bytes of the page with this number, or undefined if it doesn't exist. */
   page(number: number): Uint8Array | undefined {
     return this.#read(this.#pages, keyOfPage(number))
   }
@@ -126,19 +152,22 @@ export class PageFiles {
     }
   }
 
-  /** Reads records of the index. */
+  /** Returns all index records in a key range. */
   async rows(range: KeySpan): Promise<[key: Uint8Array, value: Uint8Array][]> {
     await this.#index.verify([range])
     return this.#index.iterator(range).all()
   }
 
-  /** All pages with their numbers, also the free ones. */
+  /** Yields all stored pages with their numbers, including free pages. */
   async *pages(): AsyncGenerator<[number: number, bytes: Uint8Array]> {
     await this.#pages.verify()
     for await (const [key, bytes] of this.#pages.iterator(PAGES)) yield [readU64(key, 2), bytes]
   }
 
-  /** Writes all changes or none. They survive power loss once this resolves. */
+  /**
+   * Atomically writes the changes that `fill` adds to the batch. They survive power loss once the
+   * promise resolves.
+   */
   async write(fill: (batch: PageBatch) => Promise<void>): Promise<void> {
     const pages = this.#pages.batch()
     const index = this.#index.batch()
@@ -165,10 +194,11 @@ export class PageFiles {
         },
       })
       index.put(COUNTS, encodeCounts(counts))
-      // In this order, the index never names a page that is not stored.
+      // Write the pages first, so that the index never references a page that is not stored.
       if (pages.length > 0) await pages.write(SYNC)
       await index.write(SYNC)
-      // The next start deletes the pages that the index doesn't know, so a truncated log must not look like a crash.
+      // The next start deletes all pages that are not in the index, so a truncated log must be
+      // distinguishable from a crash.
       await this.#index.noteLogEnd()
     } catch (error) {
       throw levelError(error, this.#path)
@@ -178,9 +208,9 @@ export class PageFiles {
   }
 
   /**
-   * Deletes some of the free pages, if there are many.
+   * Deletes some of the free pages if enough of them have accumulated.
    *
-   * @param freed the number of pages that became free since the last call
+   * @param freed the number of pages that were freed since the last call
    */
   async deleteFree(freed: number, windowPages = WINDOW_PAGES): Promise<void> {
     const counts = this.#counts
@@ -203,10 +233,11 @@ export class PageFiles {
     const end = isLast ? counts.next : readU64(stored.at(-1)!, 2) + 1
     await this.#pages.verify([{ gte: keyOfPage(from), lt: keyOfPage(end) }])
     const free = (await this.rows({ gte: keyOfFree(from), lt: keyOfFree(end) })).map(([key]) => key)
-    // Otherwise LevelDB would write more than it frees.
+    // Skip a window that is less than half free, because LevelDB would rewrite more than it frees.
     const deleted = free.length < stored.length / 2 ? [] : free
     const del = (key: Uint8Array) => ({ type: 'del' as const, key })
-    // Writes the newest pages to a table. In one table with the deletions, they would widen the compaction.
+    // Flush the newest pages to a table first. If they shared a table with the deletions, they
+    // would widen the compaction.
     if (deleted.length > 0) await this.#pages.compactRange(PAGES.lt, PAGES.lt)
     await this.#pages.batch(
       deleted.map((key) => del(keyOfPage(readU64(key, 2)))),
@@ -219,7 +250,7 @@ export class PageFiles {
     if (deleted.length > 0) await this.#pages.compactRange(keyOfPage(from), keyOfPage(end))
   }
 
-  /** Deletes everything. */
+  /** Deletes all pages and all index records. */
   async clear(): Promise<void> {
     await Promise.all([this.#index.verify(), this.#pages.verify()])
     await this.#index.clear()
@@ -227,13 +258,16 @@ export class PageFiles {
     this.#counts = { next: 1, used: 0, free: 0, window: 0 }
   }
 
-  /** Writes all pages again, so that the files contain no deleted or replaced ones. */
+  /**
+   * Compacts the pages database, so that its files no longer contain any deleted or replaced pages.
+   */
   async compactPages(): Promise<void> {
-    // Old tables would also stay on the disk until they are verified.
+    // Verify first, because obsolete tables stay on disk until they have been verified.
     await this.#pages.verify()
     await this.#pages.compactRange(PAGES.gte, PAGES.lt)
   }
 
+  /** Closes both databases. */
   async close(): Promise<void> {
     await Promise.all([this.#pages.close(), this.#index.close()])
   }

@@ -1,18 +1,26 @@
 /**
- * Stores the pages of sealed states in LevelDB. The number of a version is the index of the log entry at
- * which it was sealed. Versions share pages. A *use* of a page is a range of consecutive versions that all
- * contain the page. So a new version writes only the differences from the version before.
+ * Stores the pages of sealed states in LevelDB. Each stored state is a *version*, numbered by the
+ * index of the log entry at which it was sealed.
+ *
+ * Versions share most of their pages, so the store doesn't keep a page list per version. Instead it
+ * tracks *uses*: a use is a run of consecutive versions that all contain a page. Adding a version
+ * records only the uses that start and end there, and removing one visits only the uses that ended
+ * with it. The cost of both depends on the size of the change rather than on the size of the state.
+ *
+ * A version becomes visible only after all of its pages are durable, and the newest version is
+ * never removed. Callers must serialize all changes, and must not remove a version while `isRead`
+ * is true. Pages that readers find corrupt are collected in `damaged` until they are replaced.
  *
  * | key | value |
  * |---|---|
  * | `v/` version | root (32 bytes) |
- * | `l/` | u64 index and name of the epoch that the state of the newest version had reached |
- * | `k/` | the id of the key with which all pages are encrypted |
- * | `i/` name (32 bytes) | u64 number, u64 version in which its latest use began, u32 uses |
- * | `e/` version, name | u64 version in which the use began that ended before this version |
+ * | `l/` | u64 index and name of the epoch that the newest version's state had reached |
+ * | `k/` | the id of the key that all pages are encrypted with |
+ * | `i/` name (32 bytes) | u64 page number, u64 version at which its latest use started, u64 number of uses |
+ * | `e/` version, name | for a use that ended just before this version, the u64 version at which it started |
  *
- * The pages themselves have numbers, see `page-files.ts`. They are compressed with raw DEFLATE, then encrypted if
- * there is a key.
+ * The pages themselves are stored by number; see `page-files.ts`. They are compressed with raw
+ * DEFLATE, and then encrypted if there is a key.
  */
 import { rm } from 'node:fs/promises'
 import { deflateRawSync, inflateRawSync } from 'node:zlib'
@@ -46,34 +54,46 @@ export interface SealedVersion {
   readonly root: PageName
 }
 
-/** The differences of a version from the one before. */
+/** The differences between a new version and the previous one. */
 export interface NextVersion extends TreeUpdate {
-  /** Further pages that only the new version has. They were passed to `stage`. */
+  /**
+   * Additional pages that only the new version contains, and that were already written with
+   * `stage`.
+   */
   readonly staged?: ReadonlySet<PageName>
-  /** Tells later whether the version is in the past of a state. */
+  /**
+   * The version's log position, used later to check whether the version is part of a given state's
+   * history.
+   */
   readonly position?: EpochPosition
 }
 
 interface Use {
   /** The number under which the page is stored. */
   number: number
-  /** The version in which the latest use of the page began. */
+  /** The version at which the page's latest use started. */
   since: number
   /**
-   * A page that is removed and written again later has several uses. It is deleted when no stored version is
-   * in any of them.
+   * The number of uses. A page that is removed and later added again has several. It is deleted
+   * once none of its uses includes a stored version.
    */
   uses: number
 }
 
-/** This store has a database of its own, so these prefixes are not in the list of the state's. */
+/**
+ * Key prefixes. The store has its own database, so they are not in the replicated state's list of
+ * prefixes.
+ */
 const KEY = { versions: 'v/', uses: 'i/', ended: 'e/', key: 'k/', latest: 'l/' } as const
 const USES_HEX = Buffer.from(KEY.uses).toString('hex')
 const PAGE_BYTES_MAX = 2 ** 16
 const NAME_BYTES = 32
-/** Reading or compressing this many pages takes about two milliseconds. */
+/**
+ * Number of pages to process before yielding to the event loop. Reading or compressing this many
+ * takes about two milliseconds.
+ */
 const TURN_PAGES = 32
-/** Pages that are encrypted in one write. */
+/** Number of pages that are re-encrypted in one write. */
 const ENCRYPTED_TOGETHER = 512
 
 interface PageStoreStart {
@@ -81,31 +101,38 @@ interface PageStoreStart {
   keys: HistoryKeys | undefined
 }
 
-/** Where the pages of this directory go when they are damaged. */
+/** Returns the path that a pages directory is moved to when it is corrupt. */
 export function asideOf(path: string): string {
   return `${path}.damaged`
 }
 
-/** Decrypts and decompresses a stored page. @throws if it is corrupt, and FAILED_PRECONDITION if its key is not known */
+/**
+ * Decrypts and decompresses a stored page. Throws if the page is corrupt.
+ *
+ * @throws FAILED_PRECONDITION if the page's key is unknown
+ */
 export function unpackPage(stored: Uint8Array, keys: HistoryKeys | undefined): Uint8Array {
   const compressed = keyIdOf(stored) === undefined ? stored : keys!.decrypt(stored)
   return inflateRawSync(compressed, { maxOutputLength: PAGE_BYTES_MAX, chunkSize: 4096 })
 }
 
-/** All changes must be made one after the other. Reading is possible at any time. */
+/**
+ * Stores the pages of a replica's sealed states. Callers must serialize all changes, but may read
+ * at any time.
+ */
 export class PageStore implements PageSource {
   readonly #path: string
   readonly #files: PageFiles
   #versions: SealedVersion[]
   #readers = 0
   readonly #damaged = new Set<PageName>()
-  /** The numbers of the pages that {@link stage} has written. */
+  /** The numbers of the pages that {@link stage} has written, by page name. */
   readonly #staged = new Map<PageName, number>()
-  /** Called when a reader has found a damaged page. */
+  /** Called when a reader finds a corrupt page. */
   onDamage: () => void = () => {}
 
   readonly #keys: HistoryKeys | undefined
-  /** Encrypts new pages. */
+  /** The key used to encrypt new pages. */
   #key: HistoryKey | undefined
 
   private constructor(path: string, files: PageFiles, { versions, keys }: PageStoreStart) {
@@ -116,8 +143,11 @@ export class PageStore implements PageSource {
   }
 
   /**
-   * @param openDb opens each of its databases
-   * @throws DATA_LOSS if the files are damaged, RESOURCE_EXHAUSTED if the disk is full
+   * Opens the page store at `path`, creating it if necessary.
+   *
+   * @param openDb opens each of the store's databases
+   * @throws DATA_LOSS if the files are corrupt
+   * @throws RESOURCE_EXHAUSTED if the disk is full
    */
   static async open(
     path: string,
@@ -130,7 +160,8 @@ export class PageStore implements PageSource {
       for (const [key, value] of await files.rows(rangeOf(KEY.versions))) {
         versions.push({ index: readU64(key, 2), root: hexOf(value, 0) })
       }
-      // The first version is stored in several steps. If no version exists, these steps were interrupted.
+      // The first version is stored in several steps. If no version exists, any pages are left over
+      // from an interrupted attempt.
       if (versions.length === 0) await files.clear()
       const store = new PageStore(path, files, { versions, keys })
       const id = store.#keyId()
@@ -142,12 +173,17 @@ export class PageStore implements PageSource {
     }
   }
 
-  /** True while somebody reads. Then no version may be removed. */
+  /** True while there are active readers, in which case no version may be removed. */
   get isRead(): boolean {
     return this.#readers > 0
   }
 
-  /** Call this before choosing a version to read. @returns a function to be called once, after reading */
+  /**
+   * Registers a reader, which prevents versions from being removed. Call this before choosing a
+   * version to read.
+   *
+   * @returns a function that must be called exactly once, when reading has finished
+   */
   read(): () => void {
     this.#readers++
     return () => {
@@ -155,17 +191,23 @@ export class PageStore implements PageSource {
     }
   }
 
-  /** The stored versions, the oldest first. */
+  /** The stored versions, oldest first. */
   get versions(): readonly SealedVersion[] {
     return this.#versions
   }
 
-  /** The position of the newest version, if it is known. */
+  /** The log position of the newest version, if it is known. */
   get position(): EpochPosition | undefined {
     const value = this.#read(KEY.latest)
     return value && { index: readU64(value, 0), epoch: textOfKey(value.subarray(8)) }
   }
 
+  /**
+   * Returns a page, decrypted and decompressed, or undefined if it is not stored. The page's hash
+   * is not verified.
+   *
+   * @throws DATA_LOSS if the page can't be read or decoded
+   */
   get(name: PageName): Uint8Array | undefined {
     try {
       const number = this.#useOf(name)?.number ?? this.#staged.get(name)
@@ -178,7 +220,7 @@ export class PageStore implements PageSource {
     }
   }
 
-  /** Returns the page if it is stored and its bytes have the right hash. Otherwise undefined. */
+  /** Returns a page if it is stored and its hash matches its name, or undefined otherwise. */
   intact(name: PageName): Uint8Array | undefined {
     try {
       const bytes = this.get(name)
@@ -190,19 +232,24 @@ export class PageStore implements PageSource {
     return undefined
   }
 
-  /** The pages that readers have found damaged or missing, and that were not replaced since. */
+  /**
+   * The pages that readers have found to be corrupt or missing, and that have not been replaced
+   * yet.
+   */
   get damaged(): ReadonlySet<PageName> {
     return this.#damaged
   }
 
+  /** Records that a page is corrupt or missing, and calls `onDamage` so that it can be repaired. */
   reportDamage(name: PageName): void {
     this.#damaged.add(name)
     this.onDamage()
   }
 
   /**
-   * Encrypts all pages with this key, also those that are stored already, and deletes damaged ones that were moved aside.
-   * Does nothing if that was done before. After an interruption, it can be repeated.
+   * Encrypts all existing and future pages with this key, and deletes any corrupt store that was
+   * moved aside. Does nothing if the pages already use this key, and is safe to repeat after an
+   * interruption.
    */
   async encryptWith(key: HistoryKey | undefined): Promise<void> {
     if (key === undefined || this.#keyId() === key.id) return
@@ -222,14 +269,18 @@ export class PageStore implements PageSource {
       pages = []
     }
     await encrypt(pages)
-    // Until then, the files still contain the pages as they were. The key is noted last, so a crash repeats this.
+    // The files contain the old versions of the pages until they are compacted. The key id is
+    // recorded last, so that this is repeated after a crash.
     await this.#files.compactPages()
-    // An empty store has just replaced those pages, and still needs them.
+    // An empty store has only just replaced the corrupt one, and still needs to salvage its pages.
     if (this.#versions.length > 0) await rm(asideOf(this.#path), { recursive: true, force: true })
     await this.#files.write(async (batch) => put(batch, [KEY.key], Buffer.from(key.id, 'hex')))
   }
 
-  /** An empty page takes the place of a damaged one. Readers then report it, and it is replaced. */
+  /**
+   * Unpacks a stored page, substituting an empty page if it is corrupt. Readers then report that
+   * page, and it gets repaired.
+   */
   #readable(stored: Uint8Array): Uint8Array {
     try {
       return unpackPage(stored, this.#keys)
@@ -249,7 +300,7 @@ export class PageStore implements PageSource {
     return this.#key === undefined ? compressed : this.#key.encrypt(compressed)
   }
 
-  /** The names of all stored pages. */
+  /** Returns the names of all stored pages. */
   async names(): Promise<PageName[]> {
     const rows = await this.#files.rows(rangeOf(KEY.uses))
     return rows.map(([key]) => hexOf(key, 2))
@@ -267,8 +318,8 @@ export class PageStore implements PageSource {
   }
 
   /**
-   * Stores pages of the first version, before `add` stores the version itself. So they don't have to fit into
-   * the memory.
+   * Stores pages of the first version before `add` stores the version itself, so that they don't
+   * all have to fit in memory.
    */
   async addPages(index: number, pages: Iterable<NewPage>): Promise<void> {
     assert(this.#versions.length === 0, 'later versions are stored as a whole')
@@ -276,8 +327,9 @@ export class PageStore implements PageSource {
   }
 
   /**
-   * Writes pages that the next version may need, so they don't have to fit into the memory. They can be read until the next
-   * `add` or `remove`. They count as free until `add` names them, so an interruption leaves nothing behind for good.
+   * Writes pages that the next version may need, so that they don't all have to fit in memory. They
+   * can be read until the next `add` or `remove`. They count as free until `add` references them,
+   * so an interruption doesn't leak space.
    */
   async stage(pages: ReadonlyMap<PageName, Uint8Array>): Promise<void> {
     const numbers = new Map<PageName, number>()
@@ -294,9 +346,9 @@ export class PageStore implements PageSource {
   }
 
   /**
-   * Stores the next version, all or nothing. It survives power loss once this resolves.
+   * Atomically stores the next version. It survives power loss once the promise resolves.
    *
-   * @param update the differences from the version before
+   * @param update the differences from the previous version
    */
   async add(
     index: number,
@@ -327,8 +379,8 @@ export class PageStore implements PageSource {
   }
 
   /**
-   * Stores pages of a version that is older than the newest one, before `insert` stores the version itself. A
-   * repetition after an interruption is harmless.
+   * Stores pages of a version that is older than the newest one, before `insert` stores the version
+   * itself. It is safe to repeat after an interruption.
    */
   async addOlderPages(index: number, pages: Iterable<NewPage>): Promise<void> {
     const next = this.#versions.find((version) => version.index > index)
@@ -342,7 +394,8 @@ export class PageStore implements PageSource {
         if (known !== undefined && this.#damaged.has(name)) {
           batch.replacePage(number, this.#pack(bytes))
         }
-        // The new use ends before the next version. Another use that ends there may begin earlier.
+        // The new use ends just before the next version. An existing use that ends there may
+        // already start earlier.
         const ended = this.#read(KEY.ended, next.index, bytesOfHex(name))
         if (ended !== undefined && readU64(ended, 0) <= index) continue
         put(batch, [KEY.ended, next.index, bytesOfHex(name)], u64(index))
@@ -353,7 +406,7 @@ export class PageStore implements PageSource {
     for (const { name } of pages) this.#damaged.delete(name)
   }
 
-  /** Stores a version whose pages were added by `addOlderPages`. */
+  /** Registers an older version after `addOlderPages` has stored all of its pages. */
   async insert(version: SealedVersion): Promise<void> {
     await this.#files.write(async (batch) => {
       put(batch, [KEY.versions, version.index], bytesOfHex(version.root))
@@ -361,7 +414,7 @@ export class PageStore implements PageSource {
     this.#versions = [...this.#versions, version].sort((a, b) => a.index - b.index)
   }
 
-  /** Replaces damaged pages. */
+  /** Replaces corrupt or missing pages with intact copies. */
   async replace(pages: Iterable<NewPage>): Promise<void> {
     await this.#files.write(async (batch) => {
       for (const { name, bytes } of pages) {
@@ -379,29 +432,34 @@ export class PageStore implements PageSource {
     for (const { name, bytes } of pages) {
       const known = this.#useOf(name)
       const number = known?.number ?? batch.addPage(this.#pack(bytes))
-      // Before the first version, a known page is from an attempt that was interrupted.
+      // If there is no version yet, a known page is left over from an interrupted attempt.
       const earlier = this.#versions.length === 0 ? 0 : (known?.uses ?? 0)
       putUse(batch, name, { number, since, uses: earlier + 1 })
       await turn()
     }
   }
 
-  /** Deletes an old version, with the pages that no other one has. The newest version stays. */
+  /**
+   * Deletes an old version, along with the pages that no other version contains. The newest version
+   * is never deleted.
+   */
   async remove(index: number): Promise<void> {
     const at = this.#versions.findIndex((version) => version.index === index)
     const next = this.#versions[at + 1]
     if (at === -1 || next === undefined) return
     const previous = this.#versions[at - 1]?.index ?? 0
-    // Before its pages are deleted, so that nobody begins to read them.
+    // Remove the version from the list before deleting its pages, so that no reader starts using
+    // them.
     this.#versions = this.#versions.toSpliced(at, 1)
-    // Before the oldest version there may be uses of versions whose pages never arrived completely.
+    // Before the oldest version, there may be uses from versions that were never fetched
+    // completely.
     const ended = await this.#endedUses(at === 0 ? 0 : index + 1, next.index)
     const left = new Map<PageName, Use>()
     await this.#files.write(async (batch) => {
       const turn = yieldEvery(TURN_PAGES)
       for (const { key, name, since } of ended) {
         await turn()
-        // An earlier version is still in this use.
+        // This use still includes an earlier stored version.
         if (since <= previous) continue
         batch.del(key)
         const use = left.get(name) ?? this.#useOf(name)
@@ -419,12 +477,14 @@ export class PageStore implements PageSource {
     })
     this.#staged.clear()
     await this.#files.deleteFree(left.size)
-    // Nobody needs the damaged pages that only this version had.
+    // Corrupt pages that only this version contained no longer need to be repaired.
     for (const name of this.#damaged)
       if (this.#useOf(name) === undefined) this.#damaged.delete(name)
   }
 
-  /** The uses that ended before one of these versions. */
+  /**
+   * Returns the uses that ended just before a version in the range from `from` to `to`, inclusive.
+   */
   async #endedUses(from: number, to: number) {
     const range = {
       gte: bytesOfKey(keyOf(KEY.ended, from)),
@@ -438,6 +498,7 @@ export class PageStore implements PageSource {
     }))
   }
 
+  /** Closes the store's databases. */
   async close(): Promise<void> {
     await this.#files.close()
   }
@@ -451,7 +512,7 @@ function putUse(batch: PageBatch, name: PageName, { number, since, uses }: Use):
   put(batch, [KEY.uses, bytesOfHex(name)], u64(number, since, uses))
 }
 
-/** Big-endian, eight bytes each. */
+/** Encodes each value as an 8-byte big-endian integer. */
 function u64(...values: number[]): Uint8Array {
   return bytesOfKey(keyOf('', ...values))
 }

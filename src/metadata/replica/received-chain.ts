@@ -1,4 +1,4 @@
-/** Compares the chain in a received state with the blocks that this node already has. */
+/** Verifies the chain in a received state against the blocks that this node already has. */
 import { DpsError, yieldEvery } from '../../base/index.js'
 import {
   type Block,
@@ -16,15 +16,19 @@ import {
 } from '../machine/index.js'
 import { lastHeight, noteAt } from '../seals/index.js'
 
-/** Checking the signatures of this many blocks takes a few milliseconds. */
+/**
+ * Number of blocks to verify before yielding to the event loop. Verifying their signatures takes a
+ * few milliseconds.
+ */
 const TURN_BLOCKS = 8
 
 /**
- * A member receives the whole state if it was away for too long. Nobody may use this to change the past: the
- * state must contain all blocks of this node, and the later ones must continue them. A node without blocks
- * accepts any past; `history verify` checks it.
+ * Checks that a state received from another member doesn't rewrite history. A member receives the
+ * whole state if it has been offline for too long. That state must contain all of this node's
+ * blocks, and its later blocks must extend them. A node without blocks accepts any history, which
+ * `history verify` checks.
  *
- * @throws FAILED_PRECONDITION if the state has another past
+ * @throws FAILED_PRECONDITION if the received state has a different history
  */
 export async function checkReceivedChain(own: Getter, received: StateGeneration): Promise<void> {
   const state: Getter = {

@@ -1,4 +1,25 @@
-/** One replica of a cluster's metadata, stored in one directory. */
+/**
+ * One replica of a cluster's metadata, stored in one directory. It wires the Raft runner to its
+ * log, state machine and transport, and owns the background work on them: the checkpoint, the table
+ * scrubber and the sealer.
+ *
+ * Most of this file is about recovering from corruption. A state is never repaired while the
+ * replica is running. Instead, corruption is recorded in a marker file and reported through
+ * `damaged`, and the next start performs the repair. The marker is needed because that start might
+ * not read the corrupt record again. A state whose sealed root differs from the majority's is
+ * handled in the same way if there is another voter, except that its checkpoint is discarded too,
+ * because it was created from the same wrong state.
+ *
+ * The repair prefers the local checkpoint plus the log, which works without any other member. If
+ * the checkpoint is unusable and the log alone can't rebuild the state, the log is reset and the
+ * leader sends everything again. The term and the vote survive that reset, and the replica doesn't
+ * vote until it has caught up. If there is no other voter, the start fails instead. The corrupt
+ * state is left in place until its replacement is complete, unless an intact checkpoint needs the
+ * disk space.
+ *
+ * Old copies of the state must not outlive a purge. Applying a purge therefore renews the
+ * checkpoint, and deletes the corrupt log and state that were set aside earlier.
+ */
 import { readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import {
@@ -50,17 +71,23 @@ import { StateSealer, type StateSealerComponents } from './state-sealer.js'
 import { PAGES_DIRECTORY, StoredPages } from './stored-pages.js'
 
 export interface ReplicaComponents {
-  /** Called for each runner, because a transport can be started only once. */
+  /**
+   * Creates a transport. It is called once per runner, because a transport can be started only
+   * once.
+   */
   makeTransport(): Transport
   clock: Clock
   timers: Timers
   random: Random
   log: Log
   metrics?: Metrics
-  /** Receives the changes of the namespace. */
+  /** Receives the changes to the namespace. */
   feed?: ChangeFeed
   onLevel?: MachineComponents['onLevel']
-  /** Signs the blocks of this node. Without it, the replica seals nothing. */
+  /**
+   * The components that this node needs to compute and sign blocks. If omitted, the replica doesn't
+   * seal.
+   */
   sealing?: Pick<StateSealerComponents, 'metadata' | 'signer' | 'others' | 'memberKeys'>
 }
 
@@ -70,40 +97,53 @@ export interface ReplicaInit extends Omit<RunnerInit, 'id' | 'boot'> {
   clusterId: string
   id: NodeId
   boot: Configuration
-  /** Verifies all tables before their databases are opened. @default false */
+  /**
+   * Verifies all tables before opening their databases.
+   *
+   * @default false
+   */
   verifiesAll?: boolean
 }
 
-/** This file marks the state beside it as corrupt. */
+/** Name of the marker file that flags the state in the same directory as corrupt. */
 const DAMAGED_FILE = 'state-damaged'
-/** Its content if the state differs from that of the other members. The checkpoint was made from the same state. */
+/**
+ * Content of the marker file if the state has diverged from the other members'. The checkpoint is
+ * then unusable too, because it was created from the same state.
+ */
 const DIVERGED = 'diverged'
-/** The folder in which a state is rebuilt from the checkpoint. */
+/** Name of the folder in which a state is rebuilt from the checkpoint. */
 const RESTORING_DIRECTORY = 'state.restoring'
-/** The log and the state may each need a repair before the replica can start. */
+/** Maximum number of repairs during one start. The log and the state may each need one. */
 const REPAIRS_MAX = 2
 
-/** Combines the log, the state machine and the transport with the Raft runner. Can be started only once. */
+/**
+ * Connects the log, the state machine and the transport to the Raft runner. A replica can be
+ * started only once.
+ */
 export class Replica implements Part {
   readonly serviceId = 'replica'
   readonly clusterId: string
   readonly #components: ReplicaComponents
   readonly #init: ReplicaInit
-  /** Resolves if the state turns out to be damaged. The next start repairs it. */
+  /** Resolves when the state is found to be corrupt. The next start repairs it. */
   readonly damaged: Promise<void>
   #reportDamage!: () => void
-  /** Resolves when the damage has been noted on disk for the next start. */
+  /** Resolves once the corruption has been recorded on disk for the next start. */
   #noted: Promise<void> | undefined
-  /** The sealed states of the past. */
+  /** The pages of this replica's sealed states. */
   readonly pages: StoredPages
   readonly #journal = new ChangeJournal()
   readonly #scrubber: TableScrubber
   readonly #openChecked: OpenChecked = (...args) => this.#scrubber.open(...args)
   readonly #checkpoint: StateCheckpoint
   readonly #sealer: StateSealer | undefined
-  /** Says how this node's state differs from that of the other members. Undefined if it doesn't. */
+  /**
+   * Describes how this node's state has diverged from the other members', or undefined if it
+   * hasn't.
+   */
   divergence: string | undefined
-  /** Says why this node has refused the latest state that another member sent. */
+  /** The reason why this node rejected the last state that another member sent, if it did. */
   refusal: string | undefined
   #runner: RaftRunner
   #machine: MetadataMachine
@@ -148,7 +188,8 @@ export class Replica implements Part {
         state: () => this.#machine,
         onDiverged: (message) => {
           this.divergence = message
-          // Without another voter, nobody could replace the state, and the next start would refuse to use it.
+          // Without another voter, no member could replace the state, and the next start would
+          // refuse to use it.
           const { voters } = this.#machine.mark.configuration
           if (voters.some((id) => id !== init.id)) this.#noteDamage(DIVERGED)
         },
@@ -159,30 +200,38 @@ export class Replica implements Part {
     this.#runner = this.#makeRunner()
   }
 
-  /** `start` replaces the runner if it had to discard a damaged state. */
+  /** The current Raft runner. `start` replaces it if it has to discard a corrupt state. */
   get runner(): RaftRunner {
     return this.#runner
   }
 
+  /** The current state machine. `start` replaces it if it has to discard a corrupt state. */
   get machine(): MetadataMachine {
     return this.#machine
   }
 
-  /** The members, perhaps including this node, whose id two running nodes use now. */
+  /**
+   * The member ids, possibly including this node's, that two running nodes are currently using at
+   * once.
+   */
   get clones(): NodeId[] {
     return this.#transport?.clones?.() ?? []
   }
 
+  /** A read-only view of this replica's state, which may lag behind the leader's. */
   get view(): View {
     return this.#machine
   }
 
-  /** Whether the next start could rebuild a corrupt state without the other members. */
+  /** True if the next start could rebuild a corrupt state without help from other members. */
   get canRebuildState(): boolean {
     return this.divergence === undefined && this.#checkpoint.isComplete
   }
 
-  /** See {@link StateCheckpoint.problem}. */
+  /**
+   * The reason why the checkpoint is missing or outdated, if it is. See
+   * {@link StateCheckpoint.problem}.
+   */
   get checkpointProblem(): DpsError | undefined {
     return this.#checkpoint.problem()
   }
@@ -200,7 +249,8 @@ export class Replica implements Part {
       log,
       ...(feed && {
         feed: {
-          // A reader that has seen the last change of the namespace continues without a reset.
+          // A reader that has already seen the namespace's last change can continue without a
+          // reset.
           restart: (index, opened) =>
             feed.restart({ clusterId, index: opened ? lastChangeOf(opened) : index }),
           add: (changes) => feed.add(changes),
@@ -255,10 +305,12 @@ export class Replica implements Part {
   }
 
   /**
-   * Opens the log and the state, and joins the cluster. A corrupt state is set aside, and rebuilt from the checkpoint and
-   * the log. Failing that, it comes from the leader, and this replica doesn't vote until it has it.
+   * Opens the log and the state, and joins the cluster. A corrupt state is set aside and rebuilt
+   * from the checkpoint and the log. If that fails, the state is fetched from the leader, and this
+   * replica doesn't vote until it has arrived.
    *
-   * @throws DATA_LOSS if the vote is lost, or if the state is corrupt and has no usable copy here or on another member
+   * @throws DATA_LOSS if the persisted vote is lost, or if the state is corrupt and there is no
+   *   usable copy here or on another member
    */
   async start(): Promise<void> {
     const mark = await readFile(this.#damagedPath, 'utf8').catch(() => undefined)
@@ -288,9 +340,11 @@ export class Replica implements Part {
   }
 
   /**
-   * Reads the checkpoint, and all tables of the state and of the open pages now. Corruption is repaired as usual.
+   * Immediately verifies the checkpoint and all tables of the state and of the open page store. Any
+   * corruption triggers the usual repair.
    *
-   * @throws DATA_LOSS, UNAVAILABLE
+   * @throws DATA_LOSS if a table is corrupt
+   * @throws UNAVAILABLE if the check can't be completed
    */
   async scrub(options?: AbortOptions): Promise<void> {
     await this.#checkpoint.verify(options)
@@ -300,7 +354,10 @@ export class Replica implements Part {
     })
   }
 
-  /** The checkpoint and the corrupt databases that were set aside still have the records of a purged file. */
+  /**
+   * Renews the checkpoint and deletes the corrupt databases that were set aside, because both still
+   * contain the records of a purged file.
+   */
   #dropOldCopies(): void {
     this.#checkpoint.renew()
     for (const name of [DAMAGED_STATE_DIRECTORY, 'log.damaged'])
@@ -313,18 +370,20 @@ export class Replica implements Part {
 
   #noteDamage(mark: string): void {
     if (this.#noted !== undefined) return
-    // Noted on disk, because the next start may not read the damaged record.
+    // Record the corruption on disk, because the next start might not read the corrupt record.
     this.#noted = writeFileDurably(this.#damagedPath, mark).catch(() => {})
     this.#reportDamage()
   }
 
+  /** Stops the background work and the Raft runner, and closes all databases. */
   async stop(): Promise<void> {
     await this.#scrubber.stop()
     await this.#checkpoint.stop()
     await this.#sealer?.stop()
     await this.pages.close()
     await this.#runner.stop()
-    // A compaction may have begun to archive its entries meanwhile.
+    // Stop the checkpoint again, because a log compaction may have started archiving entries in the
+    // meantime.
     await this.#checkpoint.stop()
     await this.#noted
   }
@@ -339,13 +398,20 @@ export class Replica implements Part {
     return work(log, contents).finally(() => log.close())
   }
 
-  /** For a log that has lost entries without any other trace. The replica then starts healing. */
+  /**
+   * Marks the log as corrupt when it has lost entries without leaving any other trace. The replica
+   * then starts to heal it.
+   */
   async #markLogDamaged(err: unknown): Promise<void> {
     this.#components.log.error({ component: 'metadata', err }, 'the log is corrupt')
     await this.#withLog((log) => log.save({ entries: [], sync: true, damaged: true }))
   }
 
-  /** Sets the corrupt state aside. It stays as it is until its replacement is complete, or if there is none. */
+  /**
+   * Sets the corrupt state aside and rebuilds it from the checkpoint if possible. The corrupt state
+   * is left untouched until its replacement is complete, and stays in place if no replacement can
+   * be obtained.
+   */
   async #replaceState(cause?: unknown): Promise<void> {
     const { boot, path } = this.#init
     const [store, to] = [new LevelStateStore(path), join(path, RESTORING_DIRECTORY)]
@@ -354,12 +420,13 @@ export class Replica implements Part {
     await this.#withLog(async (log, contents) => {
       const from = join(path, CHECKPOINT_DIRECTORY)
       try {
-        // Otherwise readers would see an older state until the log has been applied again.
+        // Apply the committed entries now. Otherwise, readers would see a stale state until the log
+        // has been replayed.
         const committed = committedIn(contents, this.#init.id)
         const restore = () => restoreState({ from, to, boot, log: contents, committed })
         const generation = await restore().catch(async (error) => {
           if (toDpsError(error).code !== 'RESOURCE_EXHAUSTED') throw error
-          // The corrupt state makes way, but only for a checkpoint that is intact.
+          // Delete the corrupt state to free up space, but only if the checkpoint is intact.
           await verifyChain(from, await readChain(from))
           await store.setAside(contents.generation)
           await rm(join(path, DAMAGED_STATE_DIRECTORY), { recursive: true, force: true })
@@ -370,7 +437,7 @@ export class Replica implements Part {
           new LevelStateStore(to).pathOf(generation),
           store.pathOf(contents.generation),
         )
-        // The entries that it has applied may include a purge.
+        // The replayed entries may include a purge.
         this.#checkpoint.renew()
       } catch (err) {
         if (toDpsError(err).code !== 'DATA_LOSS') throw err
@@ -387,8 +454,8 @@ export class Replica implements Part {
   }
 
   /**
-   * Resets the log as if it had received nothing, but keeps the term and the vote. The replica votes again only after the
-   * leader has sent everything.
+   * Resets the log to empty, but keeps the term and the vote. The replica doesn't vote again until
+   * the leader has sent it everything.
    *
    * @throws DATA_LOSS if there is no other voter
    */
@@ -409,7 +476,7 @@ export class Replica implements Part {
   }
 }
 
-/** The newest configuration in the log, committed or not. */
+/** Returns the newest configuration in the log, whether or not it is committed. */
 function configurationIn({ snapshot, entries }: LogContents): Configuration {
   let { configuration } = snapshot
   for (const entry of entries) {
@@ -419,7 +486,10 @@ function configurationIn({ snapshot, entries }: LogContents): Configuration {
   return configuration
 }
 
-/** The index up to which no leader will ever replace the entries of this log. */
+/**
+ * Returns the index up to which this log's entries are final, meaning that no leader will ever
+ * overwrite them.
+ */
 function committedIn({ snapshot, entries, hardState, damaged }: LogContents, self: NodeId): number {
   const { voters, learners } = snapshot.configuration
   const isAlone =

@@ -1,6 +1,7 @@
 /**
- * The readable pages of a page store that was set aside. A page is named by its hash, so it is valid wherever it was found.
- * A replica therefore fetches old states from here as it does from another member, and a single node keeps its history.
+ * Salvages the readable pages of a corrupt page store that was set aside. A page is identified by
+ * its hash, so it is valid no matter where it was found. A replica can therefore fetch old states
+ * from here just as it does from another member, which lets a single node keep its history.
  */
 import { existsSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
@@ -11,30 +12,44 @@ import { type LevelDb, levelDb, openLevel, readableRows } from '../../leveldb/in
 import { unpackPage } from './page-store.js'
 import type { OtherMembers } from './state-fetcher.js'
 
-/** A database in the folder that was set aside. It has each readable page under its name, still compressed and encrypted. */
+/**
+ * Name of a database inside the set-aside folder that maps page names to the salvaged pages, still
+ * compressed and encrypted.
+ */
 const BY_NAME = 'by-name'
-/** Its key that is written last. */
+/** The key that is written last, to mark the salvage database as complete. */
 const COMPLETE = Uint8Array.of(0)
 const SIZES = { writeBufferSize: 4 << 20, maxFileSize: 8 << 20, cacheSize: 1 << 20 }
-/** Unpacking this many pages takes a few milliseconds. */
+/** Number of pages to salvage per batch. Unpacking this many takes a few milliseconds. */
 const PAGES_AT_ONCE = 64
 
+/**
+ * Serves the readable pages of a set-aside page store through the same interface as other members.
+ */
 export class SalvagedPages implements OtherMembers {
   readonly #path: string
   readonly #keys: HistoryKeys | undefined
   #db: LevelDb | undefined
 
-  /** @param path the folder that was set aside. It need not exist */
+  /**
+   * Creates the page source without accessing the disk.
+   *
+   * @param path the folder that was set aside, which doesn't have to exist
+   */
   constructor(path: string, keys: HistoryKeys | undefined) {
     this.#path = path
     this.#keys = keys
   }
 
+  /** True if there is a set-aside page store to salvage pages from. */
   get canAsk(): boolean {
     return existsSync(this.#path)
   }
 
-  /** The first call reads the whole folder. Calls must not overlap. */
+  /**
+   * Returns those of the requested pages that could be salvaged. The first call scans the whole
+   * folder. Calls must not overlap.
+   */
   async fetch(names: readonly PageName[], options: AbortOptions = {}): Promise<NewPage[]> {
     if (!this.canAsk) return []
     this.#db ??= await this.#open(options)
@@ -43,7 +58,7 @@ export class SalvagedPages implements OtherMembers {
     return pages.filter(({ name }) => names.includes(name))
   }
 
-  /** The next {@link fetch} opens the files again. */
+  /** Closes the salvage database. The next {@link fetch} reopens it. */
   async close(): Promise<void> {
     const db = this.#db
     this.#db = undefined

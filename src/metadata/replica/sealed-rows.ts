@@ -1,4 +1,6 @@
-/** Selects the part of the state that blocks seal: all records that users may want to restore. */
+/**
+ * Defines which part of the state is sealed in blocks: all records that users may want to restore.
+ */
 import { ROW_BYTES_MAX, type TreeRow } from '../../chain/index.js'
 import {
   compareKeys,
@@ -24,10 +26,12 @@ import {
 import { withoutSecrets } from '../users/index.js'
 
 /**
- * The segments of files, people with their rights, the namespace, purged contents, policies and the past versions of
- * S3 objects, in the order of the keys. Placements, sessions and transactions are left out. They change all the time, and nobody needs their old values.
+ * The key prefixes of the sealed records, in key order: file segments, users and their permissions,
+ * the namespace, purges, policies, and earlier versions of S3 objects. Placements, sessions and
+ * transactions are excluded, because they change constantly and their old values are never needed.
  *
- * Each of these records must fit into a row of a page (`ROW_BYTES_MAX`). A larger one would stop all seals.
+ * Each of these records must fit in one row of a page (`ROW_BYTES_MAX`). A larger record would make
+ * every seal fail.
  */
 export const SEALED = [
   PREFIX.segments,
@@ -42,11 +46,12 @@ export const SEALED = [
 
 const SEALED_KEY = new RegExp(`^(?:${SEALED.join('|')})`)
 
+/** Checks whether a key belongs to the part of the state that blocks seal. */
 export function isSealed(key: KeyText): boolean {
   return SEALED_KEY.test(key)
 }
 
-/** The sealed rows in a range, in the order of their keys. */
+/** Yields the sealed rows in a key range, in key order. */
 export async function* sealedRows(
   snapshot: StoredSnapshot,
   within: Pick<KeyRange, 'gte' | 'lt'> = STATE_RANGE,
@@ -63,7 +68,10 @@ export async function* sealedRows(
   }
 }
 
-/** The value that a block has for a sealed key, or undefined if the state doesn't have it. */
+/**
+ * Returns a key's value in the form in which it is sealed, or undefined if the key doesn't exist or
+ * is not sealed.
+ */
 export function sealedValueOf(
   snapshot: Pick<StoredSnapshot, 'get'>,
   key: KeyText,
@@ -72,7 +80,10 @@ export function sealedValueOf(
   return value && sealedValue(key, value)
 }
 
-/** Depends on no other record, because a seal reads only those that have changed. Passwords are never part of the history. */
+/**
+ * Converts a stored value to its sealed form, which never includes passwords. The result must not
+ * depend on any other record, because a seal reads only the records that have changed.
+ */
 function sealedValue(key: KeyText, value: Uint8Array): Uint8Array | undefined {
   if (key.startsWith(PREFIX.pastVersions)) return sealedPastVersion(value)
   return key.startsWith(PREFIX.users) ? withoutSecrets(value) : value
@@ -82,13 +93,17 @@ function sealedPastVersion(value: Uint8Array): Uint8Array | undefined {
   const past = PAST_VERSIONS.decode(value)
   if (!isBucketName(past.path) || !isListed(past)) return undefined
   if (pastVersionKey(0).length + value.length <= ROW_BYTES_MAX) return value
-  // The path follows from the name, and a delete marker between two others hides nothing.
+  // Shrink the record to fit. The path can be derived from the name, and a delete marker between
+  // two others has no effect.
   const shorter = { ...past, path: '' }
   if (past.laterMarkers) shorter.laterMarkers = past.laterMarkers.slice(-1)
   return PAST_VERSIONS.encode(shorter)
 }
 
-/** For messages: the path of an entry, if its folder exists. */
+/**
+ * Describes a state key for use in messages: an entry's path if its folder exists, and otherwise
+ * the key itself.
+ */
 export function nameOfKey(state: Getter, key: Uint8Array): string {
   const text = textOfKey(key)
   const path =

@@ -1,4 +1,4 @@
-/** A state machine that keeps the state exactly as it was when a command `seal` was applied. */
+/** A state machine that captures the exact state at the point where a `seal` command is applied. */
 
 import type { Entry } from '../../raft/index.js'
 import {
@@ -10,10 +10,16 @@ import {
 } from '../machine/index.js'
 import { readSeal, SEAL_TAG } from '../seals/index.js'
 
+/** A `MetadataMachine` that takes a snapshot of the state immediately after each `seal` command. */
 export class SealingMachine extends MetadataMachine {
   readonly #onSeal: (snapshot: StoredSnapshot) => void
 
-  /** @param onSeal gets the state after the command `seal`, and closes it */
+  /**
+   * Creates the state machine.
+   *
+   * @param onSeal receives the snapshot taken after each `seal` command, and is responsible for
+   *   closing it
+   */
   constructor(
     components: MachineComponents,
     init: MachineInit,
@@ -23,6 +29,10 @@ export class SealingMachine extends MetadataMachine {
     this.#onSeal = onSeal
   }
 
+  /**
+   * Applies log entries, pausing after each `seal` command to take a snapshot. Returns one result
+   * per entry.
+   */
   override async apply(entries: readonly Entry[]): Promise<(Uint8Array | undefined)[]> {
     const results: (Uint8Array | undefined)[] = []
     let from = 0
@@ -37,11 +47,11 @@ export class SealingMachine extends MetadataMachine {
   }
 
   /**
-   * Takes a snapshot. The next entry is applied only after the snapshot exists, so the snapshot contains
-   * exactly the state at this index.
+   * Takes a snapshot. The next entry is applied only after the snapshot exists, so the snapshot
+   * contains exactly the state at this index.
    */
   async #seal(index: number): Promise<void> {
-    // The command was refused, or repeated after its answer was lost.
+    // The command was rejected, or is a retry after a lost response.
     if (readSeal(this)?.block.index !== index) return
     this.#onSeal(await this.snapshot())
   }

@@ -1,39 +1,57 @@
-/** Completes the sealed states of this node with pages from other members. */
+/** Fills the gaps in this node's sealed states with pages from other members. */
 import { type AbortOptions, assert, DpsError } from '../../base/index.js'
 import { diffTrees, type NewPage, type PageName, pagesOfTree, TreeWalk } from '../../chain/index.js'
 import type { PageStore, SealedVersion } from './page-store.js'
 
-/** Pages that are stored together. Reading them takes about two milliseconds. */
+/**
+ * Number of pages that are fetched and stored per batch. Reading this many takes about two
+ * milliseconds.
+ */
 const PAGES_AT_ONCE = 32
 
-/** Provides pages that other members have. */
+/** A source of pages that this node is missing, normally the other members. */
 export interface OtherMembers {
-  /** True if there are members that could be asked. */
+  /** True if there is any member to request pages from. */
   readonly canAsk: boolean
-  /** @returns the pages that were found, each compared with its name */
+  /**
+   * Fetches pages by name.
+   *
+   * @returns the pages that were found, each verified against its name
+   */
   fetch(names: readonly PageName[], options?: AbortOptions): Promise<NewPage[]>
 }
 
 export interface PacedOptions extends AbortOptions {
-  /** Called after each small piece of work. */
+  /** Called after each small unit of work, and may pause to throttle it. */
   pace(): Promise<void> | undefined
 }
 
+/**
+ * Fetches missing sealed states, and replacements for corrupt pages, from a list of page sources.
+ */
 export class StateFetcher {
   readonly #sources: readonly OtherMembers[]
-  /** A walk whose pages so far are all stored. It is valid while the stored versions up to the next one stay. */
+  /**
+   * The progress of an interrupted fetch, whose pages so far are all stored. It remains valid as
+   * long as the stored versions up to the next newer one are unchanged.
+   */
   #interrupted: { store: PageStore; versions: string; walk: TreeWalk } | undefined
 
-  /** @param sources asked in this order */
+  /**
+   * Creates a fetcher.
+   *
+   * @param sources the page sources, which are queried in this order
+   */
   constructor(sources: readonly OtherMembers[]) {
     this.#sources = sources
   }
 
   /**
-   * Stores a state that is older than the newest stored one. Only pages that no stored state has are requested.
-   * After a failure, the next attempt continues where this one has ended, or at least with the pages that have arrived.
+   * Fetches and stores a state that is older than the newest stored one. Only pages that are not
+   * already stored are requested. After a failure, the next attempt resumes where this one stopped,
+   * or at least reuses the pages that have arrived.
    *
-   * @throws UNAVAILABLE if no member has all pages
+   * @throws UNAVAILABLE if some pages are not available from any member
    */
   async fetch(
     store: PageStore,
@@ -69,7 +87,11 @@ export class StateFetcher {
     await store.insert({ index, root })
   }
 
-  /** Replaces the pages that readers have found damaged. @throws UNAVAILABLE if no member has all of them */
+  /**
+   * Fetches replacements for the pages that readers have found to be corrupt.
+   *
+   * @throws UNAVAILABLE if some pages are not available from any member
+   */
   async repairPages(store: PageStore, options: AbortOptions): Promise<void> {
     while (store.damaged.size > 0) {
       const names = [...store.damaged].slice(0, PAGES_AT_ONCE)
@@ -94,9 +116,10 @@ export class StateFetcher {
   }
 
   /**
-   * Returns the first key with different values in two trees. Undefined if the pages that tell it are missing.
+   * Returns the first key whose value differs between two trees, or undefined if the pages needed
+   * to find it are unavailable.
    *
-   * @param own the root of a stored state
+   * @param own the root of a locally stored state
    * @param other the root of a state that other members have
    */
   async firstDifference(
@@ -125,7 +148,10 @@ export class StateFetcher {
   }
 }
 
-/** Skips the pages that the versions before and after it both have. */
+/**
+ * Creates a walk over the tree at `root` that skips the pages contained in both the previous and
+ * the next version.
+ */
 function walkBetween(
   store: PageStore,
   root: PageName,

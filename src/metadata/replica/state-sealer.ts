@@ -1,6 +1,27 @@
 /**
- * Computes the roots of sealed states in the background, and signs their blocks. States that this node has not
- * computed itself are fetched from other members.
+ * Computes the roots of sealed states in the background, and signs their blocks.
+ *
+ * When a `seal` command is applied, the state machine hands over a snapshot of the state at exactly
+ * that log index. Every member builds the tree from its own snapshot, and each voter signs the root
+ * that it computed. A block exists once a majority has signed the same root, so sealing also
+ * cross-checks the replicas. A member whose root differs from the block's has diverged, and reports
+ * this through `onDiverged`.
+ *
+ * Only the first tree is built from scratch. Later trees are derived from the previous one using
+ * the change journal, with a full comparison as the fallback if the journal is incomplete or the
+ * stored pages may belong to a diverged history. Each incremental seal also compares a rolling
+ * range of unchanged rows, so that a record that is wrong on one member is eventually detected.
+ *
+ * When no seal is pending, the worker fetches the retained states that this node didn't compute
+ * itself, and repairs corrupt pages. It uses salvaged pages first, and then the other members. A
+ * new seal interrupts this, because a block must not wait for older states. A failed seal is
+ * retried once after repairing the store and then dropped, because the other voters may still form
+ * a majority.
+ *
+ * A single worker performs all changes to the page store, which therefore needs no locking. The
+ * worker runs in slices of a few milliseconds with pauses in between, so that it doesn't delay
+ * writes to the Raft log. If the history is encrypted, no new pages are stored until the current
+ * key is available.
  */
 import {
   type AbortOptions,
@@ -60,13 +81,18 @@ import type { StoredPages } from './stored-pages.js'
 export interface StateSealerComponents {
   metadata: Pick<MetadataClient, 'execute'>
   signer: BlockSigner
-  /** Undefined: this node can't ask other members for pages. */
+  /**
+   * The source of missing pages. If undefined, this node can't request pages from other members.
+   */
   others?: OtherMembers
-  /** Undefined: the pages are never encrypted. */
+  /** The source of encryption keys. If undefined, pages are never encrypted. */
   memberKeys?: KeySource
-  /** The current state. */
+  /** Returns the current state. */
   state(): Getter & Pick<MetadataMachine, 'snapshot'>
-  /** Called when a majority has signed another root than this node has computed for the same block. */
+  /**
+   * Called when a majority has signed a different root than the one that this node computed for the
+   * same block.
+   */
   onDiverged(message: string): void
   pages: Pick<StoredPages, 'open' | 'reopen' | 'fileDamage' | 'salvaged'>
   journal: Pick<ChangeJournal, 'noteStored'>
@@ -75,44 +101,59 @@ export interface StateSealerComponents {
   log: Log
 }
 
-/** Provides the key with which the pages are encrypted. */
+/** Provides the key used to encrypt pages. */
 export interface KeySource {
-  /** The keys that this node knows. */
+  /** The keys known to this node. */
   readonly keys: HistoryKeys
-  /** The key that the cluster uses, if it encrypts its history. */
+  /** Returns the cluster's current key, or undefined if its history is not encrypted. */
   current(state: Getter, options: AbortOptions): Promise<HistoryKey | undefined>
 }
 
 export interface BlockSigner {
   readonly peerId: string
-  /** @returns an Ed25519 signature (RFC 8032), 64 bytes */
+  /**
+   * Signs `bytes` with this node's key.
+   *
+   * @returns a 64-byte Ed25519 signature (RFC 8032)
+   */
   sign(bytes: Uint8Array): Promise<Uint8Array> | Uint8Array
 }
 
-/** Work for this long, then rest three times as long: the log's writes must not wait. */
+/**
+ * Length of a slice of work. Each slice is followed by a pause three times as long, so that log
+ * writes aren't delayed.
+ */
 const SLICE_MS = 4
 const REST_FACTOR = 3
-/** The machine may have slept during the work. */
+/** Maximum length of a pause. The measured work time is too long if the machine was suspended. */
 const REST_MS_MAX = 1_000
-/** New pages are written when there are this many, while the first tree is built. */
+/** Number of new pages to buffer before writing them, while the first tree is being built. */
 const PAGES_MAX = 512
-/** In this time, seals compare as many unchanged rows with their pages as there are files, folders and links. */
+/**
+ * Period of the rolling comparison. Within this time, seals compare as many unchanged rows with
+ * their pages as there are files, folders and links.
+ */
 const COMPARE_PERIOD_MS = 30 * DAY_MS
-/** Each seal compares at least so many, and at most those of a day. */
+/** Minimum number of unchanged rows that each seal compares. The maximum is one day's share. */
 const COMPARED_ROWS_MIN = 1000
-/** The longest time until the next attempt to get a state that no member could send. */
+/** Maximum delay before retrying to fetch a state that no member could provide. */
 const RETRY_MAX_MS = 10 * 60_000
 
-/** Works on one state at a time. A newer one replaces one that waits. */
+/**
+ * Stores and signs sealed states, one at a time. A newer seal replaces one that is still waiting.
+ */
 export class StateSealer implements Part {
   readonly serviceId = 'state-sealer'
   readonly #components: StateSealerComponents
   readonly #worker: PacedWorker
   readonly #fetcher: StateFetcher
   #waiting: StoredSnapshot | undefined
-  /** Why the stored states can't be encrypted. Logged once. */
+  /**
+   * The last reason why the stored states couldn't be encrypted, kept so that it is logged only
+   * once.
+   */
   #keyProblem = ''
-  /** Interrupts the fetching of older states, because a new block must not wait for them. */
+  /** Interrupts the fetching of older states, because a new block must not wait for it. */
   #interrupt = new AbortController()
 
   constructor(components: StateSealerComponents) {
@@ -127,17 +168,24 @@ export class StateSealer implements Part {
     })
   }
 
+  /** Starts the background worker. */
   async start(): Promise<void> {
     this.#worker.start()
   }
 
+  /** Stops the background worker, and discards any snapshot that is still waiting to be sealed. */
   async stop(): Promise<void> {
     await this.#worker.stop()
     await this.#waiting?.close()
     this.#waiting = undefined
   }
 
-  /** @param sealed the state after the command `seal`. It is closed here */
+  /**
+   * Queues a state to be stored and signed, replacing any state that is still waiting.
+   *
+   * @param sealed the snapshot taken after the `seal` command. The sealer takes ownership and
+   *   closes it
+   */
   seal(sealed: StoredSnapshot): void {
     void this.#waiting?.close()
     this.#waiting = sealed
@@ -145,7 +193,7 @@ export class StateSealer implements Part {
     this.#worker.wake()
   }
 
-  /** Call this when there are new blocks, or damaged pages. */
+  /** Wakes the background worker. Call this when there are new blocks or corrupt pages. */
   wake(): void {
     this.#worker.wake()
   }
@@ -171,7 +219,7 @@ export class StateSealer implements Part {
     try {
       await this.#seal(sealed, signal)
     } catch (err) {
-      // Not repeated: the other voters may be a majority, and the next seal tries again.
+      // Don't retry: the other voters may form a majority, and the next seal tries again.
       signal.throwIfAborted()
       const { log } = this.#components
       log.warn({ component: 'history', err }, 'could not seal the metadata')
@@ -181,7 +229,10 @@ export class StateSealer implements Part {
     return 0
   }
 
-  /** Encrypts the stored pages if the cluster has a new key. Until this works, no new pages are stored. */
+  /**
+   * Re-encrypts the stored pages if the cluster has a new key. No new pages are stored until this
+   * succeeds.
+   */
   async #encrypt(signal: AbortSignal): Promise<void> {
     const { log, memberKeys, pages, state } = this.#components
     try {
@@ -199,7 +250,7 @@ export class StateSealer implements Part {
     }
   }
 
-  /** Compares the stored states with the blocks, and fetches missing and damaged pages. */
+  /** Checks the stored states against the blocks, and fetches missing and corrupt pages. */
   async #complete(signal: AbortSignal): Promise<undefined> {
     const { others, pages, state } = this.#components
     const blocks = retainedBlocks(state()).flatMap(({ height }) => blockAt(state(), height) ?? [])
@@ -218,19 +269,19 @@ export class StateSealer implements Part {
     const newest = store.versions.at(-1)?.index ?? 0
     if (missing.some(({ index }) => index > newest)) await this.#storeCurrent(signal)
     let failure: unknown
-    // The oldest first, because each state shares most pages with those before and after it.
+    // Fetch the oldest first, because each state shares most of its pages with its neighbours.
     for (const block of missing) {
       await fetcher.fetch(store, block, { signal, pace: this.#pace(signal) }).catch((error) => {
         signal.throwIfAborted()
         failure = error
       })
     }
-    // Without other members, another attempt would find the same pages.
+    // Without other members, a retry would find only the same pages.
     if (failure !== undefined && others?.canAsk) throw failure
     return undefined
   }
 
-  /** Stores the pages of the current state, which older states share. */
+  /** Stores the pages of the current state, most of which older states share. */
   async #storeCurrent(signal: AbortSignal): Promise<void> {
     const state = this.#components.state()
     const seal = readSeal(state)
@@ -243,7 +294,10 @@ export class StateSealer implements Part {
     }
   }
 
-  /** The state of this node is wrong. It is replaced by the state of another member. */
+  /**
+   * Handles the discovery that this node's state is wrong: logs the first difference, sets the
+   * pages aside, and calls `onDiverged` so that the state is replaced with another member's.
+   */
   async #diverge(block: SignedBlock, own: PageName, signal: AbortSignal): Promise<void> {
     const { log, onDiverged, pages, state } = this.#components
     const store = await pages.open()
@@ -284,9 +338,9 @@ export class StateSealer implements Part {
   }
 
   /**
-   * Stores the pages of the state.
+   * Builds and stores the pages of a state.
    *
-   * @returns its root, or undefined if a later state is stored already
+   * @returns the state's root, or undefined if a later state is already stored
    */
   async #store(
     snapshot: StoredSnapshot,
@@ -304,13 +358,14 @@ export class StateSealer implements Part {
       journal.noteStored(index, { timeMs, key: '' })
       return root
     }
-    // After a crash, the log may repeat a seal.
+    // After a crash, replaying the log may repeat a seal.
     if (last.index >= index) return store.versions.find((version) => version.index === index)?.root
     const init = { pages: store, cut, pace: this.#pace(signal) }
     const view = viewOf(snapshot)
-    // Undefined if this state has replaced the one from which the pages were made, which may have been damaged.
+    // Undefined if this state has replaced the one that the pages were built from, which may have
+    // been corrupt.
     const compared = comparedUpTo(snapshot)
-    // The pages may be from another past, if the files were restored from a backup.
+    // The pages may belong to a diverged history if the files were restored from a backup.
     const isPast = store.position !== undefined && hasPassed(view, store.position)
     const changes =
       compared && isPast ? await changedSince(snapshot, last.index, init.pace) : undefined
@@ -322,10 +377,13 @@ export class StateSealer implements Part {
     return update.root
   }
 
-  /** Opens the pages again, because LevelDB refuses all writes after one has failed. Damaged ones are replaced. */
+  /**
+   * Recovers from a failed seal by replacing corrupt pages, or else by reopening the page store,
+   * because LevelDB rejects all writes after one has failed.
+   */
   async #repair(snapshot: StoredSnapshot, failure: unknown, signal: AbortSignal): Promise<void> {
     const pace = this.#pace(signal)
-    // If the replica's own state is damaged, and not the pages, this throws.
+    // This throws if the corruption is in the replica's own state rather than in the pages.
     if (toDpsError(failure).code === 'DATA_LOSS') {
       for await (const _ of sealedRows(snapshot)) await pace()
     }
@@ -341,7 +399,10 @@ export class StateSealer implements Part {
     await pages.reopen(failure)
   }
 
-  /** Deletes the states that the cluster no longer keeps, unless somebody reads: then the next seal does it. */
+  /**
+   * Deletes the states that the cluster no longer retains. If the store has active readers, this is
+   * left to the next seal.
+   */
   async #release(snapshot: StoredSnapshot, retained: ReadonlySet<number>): Promise<void> {
     const store = await this.#components.pages.open()
     for (const { index } of store.versions) {
@@ -350,7 +411,7 @@ export class StateSealer implements Part {
     }
   }
 
-  /** Builds the first tree. */
+  /** Builds and stores the first tree from scratch, and returns its root. */
   async #build(
     store: PageStore,
     snapshot: StoredSnapshot,
@@ -373,7 +434,10 @@ export class StateSealer implements Part {
     return root
   }
 
-  /** Returns a function to be called after each small piece of work. It rests when enough was done. */
+  /**
+   * Returns a function to call after each small unit of work. It pauses whenever a full slice of
+   * work has been done.
+   */
   #pace(signal: AbortSignal): Pace {
     const { clock } = this.#components
     let startedMs = clock.monotonicMs()

@@ -1,4 +1,7 @@
-/** The pages that one replica has stored. Opened at the first use, because short commands rarely need them. */
+/**
+ * Manages one replica's page store. The store is opened on first use, because short-lived commands
+ * rarely need it.
+ */
 import { rm } from 'node:fs/promises'
 import { type DpsError, renamePath, toDpsError } from '../../base/index.js'
 import type { HistoryKeys } from '../../chain/index.js'
@@ -7,7 +10,10 @@ import type { Log } from '../../observability/index.js'
 import { asideOf, PageStore } from './page-store.js'
 import { SalvagedPages } from './salvaged-pages.js'
 
-/** The name of the folder with the pages of sealed states. It is beside the state of the replica. */
+/**
+ * Name of the folder that holds the pages of sealed states. It is stored next to the replica's
+ * state.
+ */
 export const PAGES_DIRECTORY = 'pages'
 
 export interface StoredPagesComponents {
@@ -16,21 +22,28 @@ export interface StoredPagesComponents {
   openChecked: OpenChecked
 }
 
-/** A corrupt store is moved aside. The sealer fills a new one from the state, from {@link salvaged}, and from other members. */
+/**
+ * Opens a replica's page store on demand, and moves it aside if it is corrupt. The sealer then
+ * fills a new store from the state, from {@link salvaged} and from other members.
+ */
 export class StoredPages {
   readonly #log: Log
   readonly #path: string
   readonly #keys: HistoryKeys | undefined
   readonly #openChecked: OpenChecked
-  /** What can still be read of the store that was last moved aside. */
+  /** The pages that can still be read from the store that was last moved aside. */
   readonly salvaged: SalvagedPages
   #opened: Promise<PageStore> | undefined
-  /** Set when the check of the open files has found damage, until {@link reopen}. */
+  /** The corruption that scrubbing found in the open files, if any. {@link reopen} clears it. */
   fileDamage: DpsError | undefined
-  /** Called when a reader has found a damaged page, and when `fileDamage` is set. */
+  /** Called when a reader finds a corrupt page, and when `fileDamage` is set. */
   onDamage: () => void = () => {}
 
-  /** @param path the directory of the pages */
+  /**
+   * Creates the manager without opening the store.
+   *
+   * @param path the pages directory
+   */
   constructor({ log, keys, openChecked }: StoredPagesComponents, path: string) {
     this.#log = log
     this.#keys = keys
@@ -39,12 +52,20 @@ export class StoredPages {
     this.salvaged = new SalvagedPages(asideOf(path), keys)
   }
 
-  /** @throws RESOURCE_EXHAUSTED if the disk is full */
+  /**
+   * Returns the page store, opening it if necessary. A corrupt store is moved aside and replaced
+   * with an empty one.
+   *
+   * @throws RESOURCE_EXHAUSTED if the disk is full
+   */
   open(): Promise<PageStore> {
     return this.#opened ?? this.#keep(this.#open())
   }
 
-  /** Opens the files again after a failure of the store. The old store can't be used any more. */
+  /**
+   * Reopens the store after a failure, moving it aside first if it is corrupt. The previous
+   * `PageStore` can no longer be used.
+   */
   reopen(failure: unknown): Promise<PageStore> {
     const failed = this.#opened
     const reopen = async () => {
@@ -98,6 +119,7 @@ export class StoredPages {
     )
   }
 
+  /** Closes the page store, if it is open, and the salvaged pages. */
   async close(): Promise<void> {
     const store = await this.#opened?.catch(() => undefined)
     this.#opened = undefined

@@ -1,4 +1,4 @@
-/** Reads the blocks in the replicated state. */
+/** Reads history blocks from the replicated state. */
 import type { AbortOptions } from '../../base/index.js'
 import { type Block, type BlockHash, blockHash, parseBlock, parseNote } from '../../chain/index.js'
 import { bytesOfKey, type Getter, keyOf, PREFIX, type View } from '../machine/index.js'
@@ -6,26 +6,34 @@ import { agreedRoot, readSeal } from './seal.js'
 
 export interface SignedBlock extends Block {
   readonly hash: BlockHash
-  /** Peer ids of the voters that signed it. */
+  /** Peer ids of the voters that signed the block. */
   readonly signers: readonly string[]
-  /** The text with its signatures. */
+  /** The block's text with its signatures, as a signed note. */
   readonly note: string
 }
 
-/** The height of the newest block. 0 if there is none. */
+/** Returns the height of the newest block, or 0 if there is none. */
 export function lastHeight(state: Getter): number {
   const seal = readSeal(state)
   if (seal === undefined) return 0
   return agreedRoot(seal) === undefined ? seal.block.height - 1 : seal.block.height
 }
 
-/** A block with its signatures, as a signed note (https://c2sp.org/signed-note). Undefined if there is none. */
+/**
+ * Returns the block at a height with its signatures, as a signed note
+ * (https://c2sp.org/signed-note), or undefined if there is no such block.
+ */
 export function noteAt(state: Getter, height: number): string | undefined {
   const note = state.get(keyOf(PREFIX.blocks, height))?.bytes
   return note && Buffer.from(note).toString()
 }
 
-/** @throws INVALID_ARGUMENT if the block is damaged */
+/**
+ * Returns the parsed block at a height, or undefined if there is no such block. Signatures are not
+ * verified.
+ *
+ * @throws INVALID_ARGUMENT if the block is corrupt
+ */
 export function blockAt(state: Getter, height: number): SignedBlock | undefined {
   const note = noteAt(state, height)
   return note === undefined ? undefined : blockOfNote(note)
@@ -37,7 +45,7 @@ function blockOfNote(note: string): SignedBlock {
   return { ...parseBlock(text), hash: blockHash(text), signers, note }
 }
 
-/** The blocks below a height, the newest first. */
+/** Yields the blocks below a height in pages, newest first. */
 export async function* blocksBelow(
   view: View,
   height: number,

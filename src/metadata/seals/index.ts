@@ -1,4 +1,7 @@
-/** The records of the history: its signed blocks, its key, and how long past states are kept. */
+/**
+ * The history's records in the replicated state: its signed blocks, its encryption key and its
+ * retention settings.
+ */
 export type { Retention } from '../../wire/state/types.js'
 export { blockAt, blocksBelow, lastHeight, noteAt, type SignedBlock } from './blocks.js'
 export { HISTORY_KEY_KEY, historyKeyId } from './commands/set-history-key.js'

@@ -1,10 +1,10 @@
 /**
- * Which blocks keep their states. By default these are all of the last hour, the last one of each hour for two
- * days, and the last one of each day for 30 days. The others stay in the chain, but their states can't be read
- * any more.
+ * Decides which blocks retain their states. By default, these are all blocks from the last hour,
+ * the last block of each hour for two days, and the last block of each day for 30 days. The other
+ * blocks stay in the chain, but their states can no longer be read.
  *
- * With a lock, nobody can delete a state sooner than the rule says. The time of the lock is the time in which the
- * cluster was running, measured without clocks that people can set.
+ * With a lock, no one can delete a state earlier than the rule allows. The lock counts only the
+ * time during which the cluster was running, measured without any clock that a user can set.
  */
 
 import { DAY_MS, HOUR_MS } from '../../base/index.js'
@@ -13,7 +13,10 @@ import type { RetainedBlock, Retention } from '../../wire/state/types.js'
 import { type Getter, keyOf, PREFIX, recordCodec } from '../machine/index.js'
 import { agreedRoot, readSeal } from './seal.js'
 
-/** The time for which the last state of each period is kept, in milliseconds. */
+/**
+ * How long states are retained, in milliseconds. `allMs` applies to every state, and the other
+ * fields to the last state of each hour, day, week or month.
+ */
 export interface RetentionRule {
   readonly allMs: number
   readonly hourlyMs: number
@@ -23,7 +26,7 @@ export interface RetentionRule {
 }
 
 const WEEK_MS = 7 * DAY_MS
-/** The first Monday after the epoch. */
+/** The first Monday after the Unix epoch, used to align weeks. */
 const MONDAY_MS = 4 * DAY_MS
 
 export const DEFAULT_RETENTION: Retention = {
@@ -40,39 +43,52 @@ export const DEFAULT_RETENTION: Retention = {
 export const RETAINED_KEY = keyOf(PREFIX.meta, 'retained')
 export const RETENTION_KEY = keyOf(PREFIX.meta, 'retention')
 
-/** In the order of the chain. */
+/** Returns the blocks whose states are retained, oldest first. */
 export function retainedBlocks(state: Getter): readonly RetainedBlock[] {
   return state.get(RETAINED_KEY)?.record(RETAINED) ?? []
 }
 
-/** The log indexes of the kept states, and of the state that the voters are still signing. */
+/**
+ * Returns the log indexes of the retained states, plus that of any state that the voters are still
+ * signing.
+ */
 export function sealedStates(state: Getter): readonly { index: number }[] {
   const seal = readSeal(state)
   const isPending = seal !== undefined && agreedRoot(seal) === undefined
   return isPending ? [...retainedBlocks(state), seal.block] : retainedBlocks(state)
 }
 
+/** Returns the cluster's retention settings, or the defaults if they have never been set. */
 export function retentionOf(state: Getter): Retention {
   return state.get(RETENTION_KEY)?.record(RETENTION) ?? DEFAULT_RETENTION
 }
 
-/** The log indexes between which an entry existed. */
+/**
+ * The range of log indexes during which an entry existed. `from` is inclusive and `until` is
+ * exclusive.
+ */
 export interface Span {
   readonly from: number
   readonly until: number
 }
 
-/** Whether a kept state contains an entry that existed between these log indexes. */
+/**
+ * Checks whether any retained state contains an entry that existed during the given range of log
+ * indexes.
+ */
 export function isRetained(blocks: readonly { index: number }[], { from, until }: Span): boolean {
   return blocks.some(({ index }) => index >= from && index < until)
 }
 
-/** The most states that are kept without a lock. The list of them is one record, which has room for some more. */
+/**
+ * Maximum number of states that are retained without a lock. Their list is stored in a single
+ * record, which has capacity for somewhat more.
+ */
 export const STATES_MAX = 10_000
 
 /**
- * The heights of the blocks whose states are no longer needed. The newest state is always kept. If there are
- * too many states, the oldest of those that only `allMs` keeps are released too.
+ * Returns the heights of the blocks whose states are no longer needed. The newest state is always
+ * kept. If there are too many states, the oldest ones that only `allMs` retains are released too.
  */
 export function releasedBlocks(
   blocks: readonly RetainedBlock[],
@@ -90,14 +106,14 @@ export function releasedBlocks(
   return released
 }
 
-/** The number of states that the rule keeps, without those that only `allMs` keeps. */
+/** Returns how many states the rule retains, not counting those that only `allMs` retains. */
 export function statesOf({ hourlyMs, dailyMs, weeklyMs, monthlyMs }: RetentionRule): number {
   return Math.ceil(
     hourlyMs / HOUR_MS + dailyMs / DAY_MS + weeklyMs / WEEK_MS + monthlyMs / (28 * DAY_MS),
   )
 }
 
-/** The blocks whose states nobody can delete yet. */
+/** Returns the blocks whose states are still locked against deletion. */
 export function lockedBlocks(
   blocks: readonly RetainedBlock[],
   retention: Retention,
@@ -109,8 +125,8 @@ export function lockedBlocks(
 }
 
 /**
- * The latest time at which a kept state still contains an entry. Later blocks may replace this state sooner. 0 if
- * no kept state contains the entry.
+ * Returns the latest time until which some retained state will contain an entry, or 0 if none
+ * contains it. Later blocks may cause that state to be released sooner.
  */
 export function retainedUntilMs(
   blocks: readonly RetainedBlock[],
@@ -125,7 +141,7 @@ export function retainedUntilMs(
   return latestMs
 }
 
-/** The time for which the rule keeps the state of a block. */
+/** Returns how long, in milliseconds, the rule retains the state of the block at position `at`. */
 function keptMs(blocks: readonly RetainedBlock[], at: number, rule: RetentionRule): number {
   const next = blocks[at + 1]
   const isLastOf = (periodOf: (timeMs: number) => number) =>

@@ -1,4 +1,6 @@
-/** The latest seal: the contents of its block, and the signatures of the voters. */
+/**
+ * The record of the latest seal, which holds the fields of its block and the voters' signatures.
+ */
 
 import { randomBytes } from 'node:crypto'
 import { majorityOf } from '../../base/index.js'
@@ -10,22 +12,25 @@ import { type Getter, keyOf, PREFIX, recordCodec } from '../machine/index.js'
 
 export const SECRET_BYTES = 8
 
-/** The tag of the command `seal`. */
+/** The wire tag of the `seal` command. */
 export const SEAL_TAG = 120
 
 export const SEAL_KEY = keyOf(PREFIX.meta, 'seal')
 
-/** The command with which the members seal the current state. */
+/** Creates a `seal` command, which makes the members seal the current state. */
 export function newSeal() {
   return { type: 'seal' as const, secret: new Uint8Array(randomBytes(SECRET_BYTES)) }
 }
 
-/** Undefined until the first state is sealed. */
+/** Returns the record of the latest seal, or undefined if no state has been sealed yet. */
 export function readSeal(view: Getter): SealRecord | undefined {
   return view.get(SEAL_KEY)?.record(SEALS)
 }
 
-/** The root that more than half of the voters have signed. */
+/**
+ * Returns the root that a majority of the voters have signed, or undefined if there is no majority
+ * yet.
+ */
 export function agreedRoot({ block, signatures }: SealRecord): PageName | undefined {
   const needed = majorityOf(block.voters.length)
   return signatures.find(
@@ -33,11 +38,15 @@ export function agreedRoot({ block, signatures }: SealRecord): PageName | undefi
   )?.root
 }
 
-/** The peer ids of these members, sorted. */
+/** Returns the sorted peer ids of the given members. */
 export function peersOf(members: readonly NodeId[]): string[] {
   return members.map(peerOf).sort()
 }
 
+/**
+ * Returns the canonical text of a seal's block with the given root. This is the text that voters
+ * sign.
+ */
 export function blockText({ block }: SealRecord, root: PageName): string {
   return formatBlock({ ...block, root })
 }

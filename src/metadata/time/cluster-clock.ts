@@ -1,9 +1,10 @@
 /**
- * The cluster's time, which the leader writes beside each command. Everything that expires does so by this time.
+ * The cluster time, with which the leader stamps each command. All expiry is based on this time.
  *
- * It follows the median of the voters' clocks, so a single wrong clock changes nothing. With an even number of
- * clocks, the earlier of the two middle ones counts, unless it is behind the confirmed time. If the median itself
- * jumps, for example in a cluster of one, the {@link Timeline} decides what to believe.
+ * It follows the median of the voters' clocks, so a single wrong clock has no effect. With an even
+ * number of clocks, the earlier of the two middle values is used, unless it is behind the confirmed
+ * time. If the median itself jumps, for example in a single-node cluster, the {@link Timeline}
+ * decides whether to trust it.
  */
 import {
   CLOCK_TOLERANCE_MS,
@@ -18,18 +19,25 @@ import type { ClusterMembers } from '../members/index.js'
 import type { CurrentReplica } from '../replica/index.js'
 import { Timeline, type TimelineState } from './timeline.js'
 
-/** Facts from this node's replica that the clock needs. */
+/** The information that the cluster clock needs from this node's replica. */
 export interface ClusterTimeFacts {
   clusterId: string
   self: NodeId
   voters: readonly NodeId[]
-  /** The time of the last command that this node applied. 0 before the first one. */
+  /** Time of the last command that this node applied, or 0 before the first one. */
   stateMs: number
-  /** The part of `stateMs` that the leader doubted. @default 0 */
+  /**
+   * How many milliseconds of `stateMs` the leader considered unconfirmed.
+   *
+   * @default 0
+   */
   unconfirmedMs?: number
 }
 
-/** What {@link ClusterClock} needs to know about the replica and the voters. Undefined while no replica is open. */
+/**
+ * Returns what {@link ClusterClock} needs to know about the replica and the voters, or undefined
+ * while no replica is open.
+ */
 export function timeFactsOf(
   { replica }: CurrentReplica,
   { configuration }: ClusterMembers,
@@ -42,56 +50,86 @@ export function timeFactsOf(
 }
 
 export interface MachineClock extends Clock {
-  /** Milliseconds since the machine was started. Unlike `monotonicMs`, it includes sleep on all systems. */
+  /**
+   * Returns the milliseconds since the machine booted. Unlike `monotonicMs`, it includes time spent
+   * asleep on all platforms.
+   */
   uptimeMs(): number
 }
 
 export interface ClockDeviation {
   nodeId: NodeId
-  /** Positive if the clock is ahead of the other voters' clocks. */
+  /**
+   * Offset from the other voters' clocks, in milliseconds. It is positive if this clock is ahead.
+   */
   aheadMs: number
 }
 
-/** A reason to doubt the time on which the voters agree. `leftMs` is the time until it is believed. */
+/**
+ * A reason to doubt the time that the voters agree on. `leftMs` is how long it will take until that
+ * time is trusted.
+ */
 export type TimeDoubt =
   | { kind: 'impossible'; clockMs: number }
   | { kind: 'behind'; sizeMs: number; leftMs: number }
-  /** `isAtStart`: the machine may just have been off. */
+  /**
+   * The clock jumped ahead. `isAtStart` means that this was seen at startup, so the machine may
+   * simply have been off.
+   */
   | { kind: 'ahead'; sizeMs: number; leftMs: number; isAtStart: boolean }
 
-/** What the clock needs after a restart of the node. Plain JSON. */
+/** The clock state that is saved across restarts of the node. It is plain JSON. */
 export interface SavedClock {
   steadyMs: number
   uptimeMs: number
-  /** The state's time at the last look. */
+  /** The replicated state's time when the clock last checked it. */
   stateMs?: number | undefined
   timeline: TimelineState
 }
 
-/** Some systems count their uptime in whole seconds. */
+/** Tolerance for uptime readings, because some systems report their uptime in whole seconds. */
 const UPTIME_ERROR_MS = 2_000
 
+/**
+ * A clock that returns the cluster time, derived from the voters' clocks and protected against
+ * sudden jumps.
+ */
 export class ClusterClock implements Clock {
   readonly #machine: MachineClock
   readonly #look: () => ClusterTimeFacts | undefined
   readonly #timeline: Timeline
-  /** True while this node knows nothing about jumps from before it had the cluster's state. */
+  /**
+   * True while this node has no record of clock jumps from before it received the cluster's state.
+   */
   #isNew: boolean
-  /** For each voter, its clock minus the steady time. */
+  /** Offset of each voter's clock from the steady time. */
   readonly #others = new Map<NodeId, number>()
-  /** The steady time minus the monotonic clock. */
+  /** Offset of the steady time from the monotonic clock. */
   #steadyOffsetMs: number
-  /** The machine's clock and its uptime, each minus the monotonic clock, when they were last compared. */
+  /**
+   * Offsets of the machine's wall clock and of its uptime from the monotonic clock, as of their
+   * last comparison.
+   */
   #compared: { clockMs: number; uptimeMs: number }
   #seen: { clusterId: string; stateMs: number } | undefined
-  /** The state's time at the last look, and the steady time of this look. It may be one of an earlier process. */
+  /**
+   * The state's time at the last check, and the steady time of that check. Both may have been saved
+   * by an earlier process.
+   */
   #looked: Pick<SavedClock, 'stateMs' | 'steadyMs'>
-  /** Why the next agreed time is special. */
+  /** The event, if any, that requires special handling of the next agreed time. */
   #next: 'start' | 'joined' | 'setBack' | undefined = 'start'
-  /** What the voters' clocks showed at the last look. Undefined if too few of them were known. */
+  /**
+   * The time that the voters' clocks agreed on at the last check, or undefined if too few clocks
+   * were known.
+   */
   #agreed: { timeMs: number; isFollowed: boolean } | undefined
 
-  /** @param look returns undefined while there is no replica */
+  /**
+   * Creates the clock, continuing from the `saved` state of an earlier process if there is one.
+   *
+   * @param look returns the facts from the replica, or undefined while there is none
+   */
   constructor(machine: MachineClock, look: () => ClusterTimeFacts | undefined, saved?: SavedClock) {
     this.#machine = machine
     this.#look = look
@@ -100,10 +138,11 @@ export class ClusterClock implements Clock {
     this.#compared = { clockMs: machine.now() - monotonicMs, uptimeMs: uptimeMs - monotonicMs }
     let steadyMs = 0
     if (saved !== undefined) {
-      // At least this much time has passed, whether the machine was started again or not.
+      // At least this much time has passed, whether or not the machine was rebooted.
       const isRebooted = uptimeMs < saved.uptimeMs - UPTIME_ERROR_MS
       const byUptimeMs = isRebooted ? uptimeMs : uptimeMs - saved.uptimeMs
-      // Unless the data has moved to a machine that has run for longer. So the clock must agree.
+      // That doesn't hold if the data was moved to a machine with a longer uptime, so the wall
+      // clock must agree.
       const byClockMs = machine.now() - (saved.timeline.offsetMs + saved.steadyMs)
       steadyMs = saved.steadyMs + Math.max(0, Math.min(byUptimeMs, byClockMs))
     }
@@ -114,15 +153,17 @@ export class ClusterClock implements Clock {
     )
   }
 
+  /** Returns the machine's monotonic time, in milliseconds. */
   monotonicMs(): number {
     return this.#machine.monotonicMs()
   }
 
-  /** Records that another member's clock showed `clockMs` just now. */
+  /** Records that another member's clock has just shown `clockMs`. */
   learn(id: NodeId, clockMs: number): void {
     this.#others.set(id, clockMs - this.#steadyMs())
   }
 
+  /** Returns the current cluster time, in milliseconds since the Unix epoch. */
   now(): number {
     const facts = this.#look()
     const steadyMs = this.#steadyMs()
@@ -130,6 +171,10 @@ export class ClusterClock implements Clock {
     return Math.max(this.#machine.now(), Math.floor(this.#timeline.now(steadyMs)))
   }
 
+  /**
+   * Returns the cluster time minus any unconfirmed jumps since `sinceMs`. Use it to decide whether
+   * something has expired and can be deleted.
+   */
   confirmedNow(sinceMs: number): number {
     const nowMs = this.now()
     const steadyMs = this.#steadyMs()
@@ -139,27 +184,33 @@ export class ClusterClock implements Clock {
     return Math.floor(timeline.confirmedMs(timeMs, steadyMs, sinceMs))
   }
 
+  /**
+   * Checks whether the time is being extrapolated, because too few voters' clocks are known or
+   * their time is not trusted.
+   */
   isEstimated(): boolean {
     this.now()
     return this.#agreed?.isFollowed !== true
   }
 
   /**
-   * Like `now`, but this machine's clock counts if it is later and too few others are known. For decisions about
-   * access: a node that is cut off must not accept tokens that expired while it was off.
+   * Returns the cluster time, or this machine's own time if that is later and too few other clocks
+   * are known. Use it for access decisions, because an isolated node must not accept tokens that
+   * expired while it was off.
    */
   latestNow(): number {
     const nowMs = this.now()
     return this.#agreed === undefined ? Math.max(nowMs, this.#machine.now()) : nowMs
   }
 
+  /** Returns the state to persist and to pass to the constructor after a restart. */
   save(): SavedClock {
     const [steadyMs, uptimeMs] = [this.#steadyMs(), this.#machine.uptimeMs()]
     const { stateMs } = this.#looked
     return { steadyMs, uptimeMs, stateMs, timeline: structuredClone(this.#timeline.state) }
   }
 
-  /** The voters whose clocks are wrong, as far as this node knows. */
+  /** Returns the voters whose clocks are wrong, as far as this node knows. */
   deviations(): ClockDeviation[] {
     this.now()
     const facts = this.#look()
@@ -171,7 +222,10 @@ export class ClusterClock implements Clock {
     })
   }
 
-  /** Why the time may be wrong. Undefined if it is trusted. Of several jumps ahead, it describes the largest one. */
+  /**
+   * Returns the reason why the time may be wrong, or undefined if it is trusted. If there were
+   * several forward jumps, it describes the largest.
+   */
   doubt(): TimeDoubt | undefined {
     const nowMs = this.now()
     const steadyMs = this.#steadyMs()
@@ -190,9 +244,10 @@ export class ClusterClock implements Clock {
   }
 
   /**
-   * How the dates in the state must be corrected. Undefined if they need not, or if the time is not known now.
+   * Returns how the timestamps in the state must be corrected, or undefined if they need no
+   * correction or the time is currently unknown.
    *
-   * @param foundedMs the date of the cluster's first record
+   * @param foundedMs the timestamp of the cluster's first record
    */
   neededShift(foundedMs: number): TimeShift | undefined {
     const nowMs = this.now()
@@ -203,11 +258,12 @@ export class ClusterClock implements Clock {
     const { shiftMs = 0, notBeforeMs = 0, beyondMs = 0 } = (agoMs < HOUR_MS && shift) || {}
     if (stateMs > nowMs + CLOCK_TOLERANCE_MS) {
       const isExplained = stateMs + shiftMs <= nowMs + CLOCK_TOLERANCE_MS
-      // If the time went back in several steps, the last one has taken back the earliest jump.
+      // If the time went back in several steps, the last step has undone the earliest jump.
       return { shiftMs: isExplained ? shiftMs : nowMs - stateMs, notBeforeMs, beyondMs }
     }
     if (shiftMs > 0 && foundedMs < nowMs - agoMs - shiftMs / 2) return { shiftMs, notBeforeMs }
-    // Another process saw the clock being set. The first date becomes the present, so none is too early.
+    // The clock was set while an earlier process was running. Shift the first timestamp to the
+    // present, so that none ends up too early.
     if (foundedMs < EARLIEST_MS) return { shiftMs: nowMs - foundedMs, notBeforeMs: 0 }
     return undefined
   }
@@ -216,7 +272,8 @@ export class ClusterClock implements Clock {
     const machine = this.#machine
     const monotonicMs = machine.monotonicMs()
     const clockMs = machine.now() - monotonicMs
-    // Reading the uptime is slow. Sleep shows first as a jump of the clock.
+    // Reading the uptime is slow, so do it only after a wall clock jump, which is how sleep first
+    // shows up.
     if (Math.abs(clockMs - this.#compared.clockMs) > UPTIME_ERROR_MS) {
       const uptimeMs = machine.uptimeMs() - monotonicMs
       const sleptMs = uptimeMs - this.#compared.uptimeMs
@@ -239,7 +296,7 @@ export class ClusterClock implements Clock {
     const next = this.#next
     this.#next = undefined
     if (next === 'joined' && timeMs >= facts.stateMs - CLOCK_TOLERANCE_MS) {
-      // The time that this node had on its own says nothing about the cluster.
+      // The time that this node kept on its own is irrelevant to the cluster that it has joined.
       Object.assign(timeline.state, {
         offsetMs: timeMs - steadyMs,
         jumps: [],
@@ -256,7 +313,10 @@ export class ClusterClock implements Clock {
     return Math.floor(isFollowed ? timeMs : timeline.now(steadyMs))
   }
 
-  /** A node that was away may have missed that the time went back. As a leader it must not delete by its own time. */
+  /**
+   * Compares this node's time with the state's. A node that was offline may have missed the time
+   * going back, and as the leader it must not delete anything based on its own, later time.
+   */
   #compareWithState({ stateMs, unconfirmedMs = 0 }: ClusterTimeFacts, steadyMs: number): void {
     const looked = this.#looked
     this.#looked = { stateMs, steadyMs }
@@ -264,18 +324,24 @@ export class ClusterClock implements Clock {
     this.#timeline.compare(stateMs - unconfirmedMs - looked.steadyMs, steadyMs)
   }
 
-  /** A node that begins during a doubt must share it, because it may become the leader. */
+  /**
+   * Adopts the cluster's unconfirmed time jump on a new node. The node must doubt the jump too,
+   * because it may become the leader.
+   */
   #inheritDoubt({ stateMs, unconfirmedMs = 0 }: ClusterTimeFacts, steadyMs: number): void {
     if (!this.#isNew || unconfirmedMs === 0) return
     const timeline = this.#timeline
-    // After the clocks were corrected, the state's time is still ahead for a moment.
+    // After the clocks have been corrected, the state's time stays ahead for a moment.
     const sizeMs = timeline.now(steadyMs) > stateMs - CLOCK_TOLERANCE_MS ? unconfirmedMs : 0
     const missingMs = sizeMs - timeline.unconfirmedMs(steadyMs, 0)
     if (missingMs > CLOCK_TOLERANCE_MS) timeline.doubt(missingMs, steadyMs, 'start')
     this.#isNew = false
   }
 
-  /** The state's time shows what leaders have believed, also while this node was away. */
+  /**
+   * Updates the timeline from the state's time, which shows what leaders have trusted, including
+   * while this node was offline.
+   */
   #followState({ clusterId, stateMs, voters }: ClusterTimeFacts, steadyMs: number): void {
     const seen = this.#seen
     if (seen?.clusterId === clusterId && seen.stateMs === stateMs) return
@@ -283,7 +349,7 @@ export class ClusterClock implements Clock {
     const timeline = this.#timeline
     const nowMs = timeline.now(steadyMs)
     if (seen === undefined && this.#isNew && stateMs > 0) {
-      // Nothing else tells what time it was when the node last ran.
+      // This is the only indication of what time it was when the node last ran.
       timeline.state.offsetMs = stateMs - steadyMs
       return
     }
@@ -293,19 +359,23 @@ export class ClusterClock implements Clock {
       this.#next ??= 'setBack'
       if (stateMs < nowMs) timeline.follow(stateMs, steadyMs, { isBelieved: true })
     }
-    // Commands that were on their way when the time went back must not move it ahead again.
+    // Commands that were in flight when the time went back must not move it forward again.
     const isGoingBack = (timeline.shift?.shiftMs ?? 0) < 0 && this.#agreed?.isFollowed === true
     if (stateMs > nowMs + CLOCK_TOLERANCE_MS && !isGoingBack) {
       timeline.follow(stateMs, steadyMs, { isAtStart: this.#next !== undefined })
     }
   }
 
-  /** Undefined while too few clocks are known. Just after the start only this node's is, and it may be wrong. */
+  /**
+   * Returns the time that the voters' clocks agree on, or undefined while too few of them are
+   * known. Right after startup only this node's clock is known, and it may be wrong.
+   */
   #agreedMs(facts: ClusterTimeFacts, steadyMs: number): number | undefined {
     const clocks = [...this.#clocksOf(facts, steadyMs).values()]
     const timeline = this.#timeline
     if (clocks.length < majorityOf(facts.voters.length)) {
-      // A learner hears only from the leader. It takes a clock that the state's time or its own clock supports.
+      // A learner hears only from the leader. It accepts a clock that agrees with the state's time
+      // or with its own clock.
       const isNear = (a: number, b: number) => Math.abs(a - b) <= CLOCK_TOLERANCE_MS
       if (facts.voters.includes(facts.self)) return undefined
       return clocks.find((ms) => isNear(ms, this.#machine.now()) || isNear(ms, facts.stateMs))

@@ -1,4 +1,4 @@
-/** The cluster's clock. */
+/** The cluster clock, which provides the time that all members agree on. */
 export {
   type ClockDeviation,
   ClusterClock,

@@ -1,6 +1,6 @@
 /**
- * Saves what the cluster's clock must know after a restart. On the leader, it also corrects the dates that a wrong
- * clock has written, as soon as the time is right again.
+ * Persists the state that the cluster clock needs after a restart. On the leader, it also corrects
+ * the timestamps that were written while a clock was wrong, as soon as the time is right again.
  */
 
 import {
@@ -36,10 +36,15 @@ export interface TimeKeeperComponents extends WorkerComponents {
 
 const KEY = 'clock'
 const LOOK_MS = 1_000
-/** Without a jump, a later save only tells more exactly how long the machine was off. */
+/**
+ * Interval between routine saves of the clock. Without a jump, saving more often would only measure
+ * the machine's downtime more precisely.
+ */
 const SAVE_MS = 10 * MINUTE_MS
 
-/** Undefined at the first start, or if the record is damaged. */
+/**
+ * Loads the saved clock state. Returns undefined on the first start, or if the record is corrupt.
+ */
 export async function savedClockOf(table: ClockTable): Promise<SavedClock | undefined> {
   const bytes = await table.get(KEY)
   try {
@@ -49,6 +54,10 @@ export async function savedClockOf(table: ClockTable): Promise<SavedClock | unde
   }
 }
 
+/**
+ * Runs the background workers that save the cluster clock and, on the leader, correct wrong
+ * timestamps.
+ */
 export class TimeKeeper implements Part {
   readonly serviceId = 'time-keeper'
   readonly #components: TimeKeeperComponents
@@ -75,14 +84,17 @@ export class TimeKeeper implements Part {
     })
   }
 
+  /** Starts the workers that save the clock and correct timestamps. */
   async start(): Promise<void> {
     this.#saving.start()
     this.#correcting.start()
   }
 
+  /** Stops the workers and saves the clock one last time. */
   async stop(): Promise<void> {
     await Promise.all([this.#saving.stop(), this.#correcting.stop()])
-    // On a full disk, the next process knows less exactly how long the node was stopped.
+    // Ignore a failure such as a full disk. The next process then just knows less precisely how
+    // long the node was stopped.
     await this.#save(this.#components.clock.save()).catch(() => {})
   }
 
@@ -113,13 +125,14 @@ export class TimeKeeper implements Part {
     const foundedMs = readCluster(view)?.createdAtMs ?? Number.POSITIVE_INFINITY
     const correction = readCorrection(view)
     const shift = clock.neededShift(foundedMs)
-    // A shift ahead is needed until its correction has ended.
+    // A forward shift keeps being reported until its correction has finished, so don't start it
+    // twice.
     if (shift !== undefined && (correction === undefined || shift.shiftMs < 0)) {
-      // A new leader may not have applied the correction of the former one yet.
+      // A new leader may not have applied its predecessor's correction yet.
       const index = view.appliedIndex
       if ((await metadata.read(options)).appliedIndex !== index && shift.shiftMs > 0) return 0
       if (clock.neededShift(foundedMs) === undefined) return 0
-      // The monotonic clock has fractions of milliseconds, and the state has none.
+      // The monotonic clock has fractional milliseconds, but the state stores only integers.
       const shiftMs = Math.round(shift.shiftMs)
       const notBeforeMs = Math.round(shift.notBeforeMs)
       const beyondMs = Math.round(shift.beyondMs ?? 0)
@@ -131,7 +144,10 @@ export class TimeKeeper implements Part {
     return LOOK_MS
   }
 
-  /** After a change of the leader, the next one begins again. Correcting a date twice is harmless. */
+  /**
+   * Scans all records with timestamps and corrects the wrong ones in batches. After a leader
+   * change, the new leader starts over, which is safe because the correction is idempotent.
+   */
   async #correctDates(view: View, correction: TimeCorrection, options: AbortOptions) {
     const { metadata, clock } = this.#components
     const { atMs } = correction

@@ -1,83 +1,114 @@
 /**
- * Decides which changes of a clock to believe (docs/decisions/0081). A clock that was set ahead looks the same as a
- * machine that was off for a long time. So the time follows a jump ahead at once, but the jump stays unconfirmed for
- * a while, and nothing is deleted because of it. The time follows a jump back at once only if this takes back an
- * unconfirmed jump.
+ * Decides which clock changes to trust (docs/decisions/0081). A clock that was set forward is
+ * indistinguishable from a machine that was off for a long time. The time therefore follows a
+ * forward jump immediately, but the jump stays unconfirmed for a while, and nothing is deleted
+ * because of it. The time follows a backward jump immediately only if that undoes an unconfirmed
+ * jump.
  *
- * All methods take `steadyMs`: a count of milliseconds that nobody can set, and that continues across restarts.
+ * All methods take `steadyMs`, the steady time: a millisecond counter that can't be set and that
+ * continues across restarts.
  */
 import { CLOCK_TOLERANCE_MS, DAY_MS, EARLIEST_MS, HOUR_MS } from '../../base/index.js'
 import type { TimeShift } from '../commands/index.js'
 
 export interface Jump {
-  /** The time directly after the jump. */
+  /** The time immediately after the jump. */
   toMs: number
   sizeMs: number
-  /** The steady time at which the jump is confirmed. */
+  /** The steady time at which the jump becomes confirmed. */
   untilMs: number
-  /** `start`: it was there when the node started. `set`: the clock got its first possible date. */
+  /**
+   * How the jump occurred: while the node was `running`, before its `start`, or because the clock
+   * was `set` to its first plausible date.
+   */
   kind: 'running' | 'start' | 'set'
 }
 
-/** Plain JSON. */
+/** The persistent state of a {@link Timeline}. It is plain JSON. */
 export interface TimelineState {
-  /** The time minus the steady time. */
+  /** Offset of the current time from the steady time, in milliseconds. */
   offsetMs: number
-  /** The unconfirmed jumps, the oldest first. */
+  /** The unconfirmed forward jumps, oldest first. */
   jumps: Jump[]
-  /** The steady time at which this node took its first time from its own clock. Undefined: from a cluster. */
+  /**
+   * The steady time at which this node first took the time from its own clock, or undefined if it
+   * took it from a cluster.
+   */
   bornMs?: number | undefined
-  /** The steady time since which the clock shows a possible date before the time. */
+  /**
+   * The steady time since which the clock has been showing a plausible date that is behind the
+   * timeline.
+   */
   behindSinceMs?: number | undefined
-  /** How far the time went back when a clock that was behind was believed. */
+  /**
+   * How far, in milliseconds, the time went back when a clock that was behind was finally trusted.
+   */
   setBackMs?: number | undefined
-  /** Set while the state has a confirmed time that is earlier than this node's. */
+  /** Set while the confirmed time in the replicated state is earlier than this node's. */
   dissent?: Dissent | undefined
 }
 
-/** The node has missed a step of the time. For the dates that others have written, its own time is a jump ahead. */
+/**
+ * Records that this node has missed the cluster time going back. Relative to the timestamps that
+ * other nodes wrote, its own time then counts as a forward jump.
+ */
 interface Dissent extends Pick<Jump, 'toMs' | 'untilMs'> {
-  /** The state's confirmed time minus the steady time. */
+  /** Offset of the state's confirmed time from the steady time. */
   offsetMs: number
 }
 
-/** More jumps are merged. */
+/**
+ * Maximum number of unconfirmed jumps that are tracked separately. Beyond it, the oldest ones are
+ * merged.
+ */
 const JUMPS_MAX = 32
-/** The shortest time for which a clock must stay behind until it is believed. */
+/** Minimum time for which a clock must stay behind before it is trusted. */
 const BEHIND_MS_MIN = 30_000
 
-/** How long a jump of this size is doubted: a tenth of it, between an hour and 30 days, and at most its size. */
+/**
+ * Returns how long a jump of this size stays unconfirmed: a tenth of its size, clamped to between
+ * one hour and 30 days, but never longer than the jump itself.
+ */
 function doubtMsOf(sizeMs: number): number {
   return Math.min(sizeMs, Math.max(HOUR_MS, sizeMs / 10), 30 * DAY_MS)
 }
 
+/**
+ * Tracks the current time as an offset from the steady time, together with the clock jumps that are
+ * not yet confirmed.
+ */
 export class Timeline {
   readonly state: TimelineState
-  /** The latest step that has shown earlier dates to be wrong, with its steady time. */
+  /**
+   * The latest time step that showed earlier timestamps to be wrong, with the steady time at which
+   * it happened.
+   */
   shift: (TimeShift & { atMs: number }) | undefined
 
   constructor(state: TimelineState) {
     this.state = state
   }
 
+  /** Returns the current time on this timeline, including unconfirmed jumps. */
   now(steadyMs: number): number {
     return this.state.offsetMs + steadyMs
   }
 
+  /** Returns the jumps that are still unconfirmed, oldest first, and forgets the others. */
   jumps(steadyMs: number): readonly Jump[] {
     const { state } = this
     if (state.jumps.length > 0) state.jumps = state.jumps.filter((jump) => jump.untilMs > steadyMs)
     return state.jumps
   }
 
-  /** The total size of the unconfirmed jumps since the time `sinceMs`. */
+  /** Returns the total size, in milliseconds, of the unconfirmed jumps since the time `sinceMs`. */
   unconfirmedMs(steadyMs: number, sinceMs: number): number {
     let totalMs = 0
     for (const { toMs, sizeMs } of this.jumps(steadyMs)) if (toMs > sinceMs) totalMs += sizeMs
     return totalMs
   }
 
-  /** The time without the unconfirmed jumps since the time `sinceMs`. */
+  /** Returns `timeMs` minus the unconfirmed jumps since the time `sinceMs`. */
   confirmedMs(timeMs: number, steadyMs: number, sinceMs: number): number {
     const ownMs = timeMs - this.unconfirmedMs(steadyMs, sinceMs)
     const { dissent } = this.state
@@ -85,7 +116,13 @@ export class Timeline {
     return counts ? Math.min(ownMs, dissent.offsetMs + steadyMs) : ownMs
   }
 
-  /** Takes the confirmed time of a new command, minus the earliest steady time at which it can have arrived. */
+  /**
+   * Compares this node's confirmed time with that of a new command, and records a dissent if this
+   * node is ahead.
+   *
+   * @param offsetMs the command's confirmed time, minus the earliest steady time at which it can
+   *   have arrived
+   */
   compare(offsetMs: number, steadyMs: number): void {
     const { state } = this
     const sizeMs = state.offsetMs - this.unconfirmedMs(steadyMs, 0) - offsetMs
@@ -97,20 +134,23 @@ export class Timeline {
     }
   }
 
-  /** The steady time at which a clock that is behind by `behindMs` is believed. Undefined: never. */
+  /**
+   * Returns the steady time at which a clock that is behind by `behindMs` will be trusted, or
+   * undefined if it never will be.
+   */
   believedAtMs(behindMs: number): number | undefined {
     const { behindSinceMs, bornMs = Number.NEGATIVE_INFINITY } = this.state
     if (behindSinceMs === undefined) return undefined
-    // The first time of a young node has no more weight than the new one.
+    // On a node that was set up recently, the initial time is no more trustworthy than the new one.
     const ageMs = Math.max(BEHIND_MS_MIN, behindSinceMs - bornMs)
     return behindSinceMs + Math.min(doubtMsOf(behindMs), ageMs)
   }
 
   /**
-   * Takes what the clock shows now.
+   * Updates the timeline with the clock's current reading.
    *
-   * @param isBelieved true if others have decided already that the time goes back
-   * @returns false if the clock is behind, and the time continues without it
+   * @param isBelieved true if other nodes have already accepted that the time goes back
+   * @returns false if the clock is behind and is being ignored
    */
   follow(
     clockMs: number,
@@ -135,7 +175,7 @@ export class Timeline {
     if (isSet) {
       this.shift = { shiftMs: sizeMs, notBeforeMs: 0, atMs: steadyMs }
       state.setBackMs = undefined
-      // The doubt has to last only until the earlier dates are corrected.
+      // The jump needs to stay unconfirmed only until the earlier timestamps have been corrected.
       state.jumps = [{ toMs, sizeMs, untilMs: steadyMs + HOUR_MS, kind: 'set' }]
       return
     }
@@ -143,7 +183,10 @@ export class Timeline {
     this.doubt(sizeMs, steadyMs, isAtStart ? 'start' : 'running')
   }
 
-  /** Doubts the last `sizeMs` of the time, as after a jump just now. */
+  /**
+   * Marks the last `sizeMs` of the time as unconfirmed, as if the clock had just jumped forward by
+   * that much.
+   */
   doubt(sizeMs: number, steadyMs: number, kind: Jump['kind']): void {
     const { state } = this
     const untilMs = steadyMs + doubtMsOf(sizeMs)
@@ -154,7 +197,10 @@ export class Timeline {
     next.untilMs = Math.max(next.untilMs, oldest.untilMs)
   }
 
-  /** Whether this jump ahead takes back a step that has moved all dates of a young node. */
+  /**
+   * Checks whether a forward jump undoes a backward step that shifted all the timestamps of a
+   * recently created node.
+   */
   #takesBackAll(sizeMs: number, steadyMs: number): boolean {
     const { setBackMs, bornMs } = this.state
     if (setBackMs === undefined || bornMs === undefined) return false
@@ -186,7 +232,7 @@ export class Timeline {
       const restMs = jump.sizeMs - leftMs
       leftMs = -restMs
       if (restMs <= CLOCK_TOLERANCE_MS) continue
-      // The rest is a smaller jump, which began at the same moment.
+      // What remains is a smaller jump that started at the same moment.
       const untilMs = Math.min(jump.untilMs, steadyMs + doubtMsOf(restMs))
       state.jumps.push({ ...jump, toMs: fromMs + restMs, sizeMs: restMs, untilMs })
     }

@@ -1,4 +1,21 @@
-/** The commands that change users and tokens. Pure. */
+/**
+ * Commands that change users, tokens and the cluster's certificate authority. Share links and
+ * devices are special kinds of tokens, so their commands are here too. Pure.
+ *
+ * Commands cannot use randomness or do expensive hashing, so the proposing node generates all
+ * secrets beforehand. Only hashes of passwords and token secrets, and the encrypted key of the
+ * certificate authority, enter the log.
+ *
+ * Revocation is checked when a credential is used (see `rights.ts`) instead of cascading here. A
+ * token stores its user's id and its parent token, and stops working as soon as either is gone. A
+ * user's id is the log index at which the user was created, so a new user with the same name does
+ * not inherit old tokens. Changing a password closes the user's other logins and removes their
+ * passkeys.
+ *
+ * Users and tokens also record the nodes that issued their credentials, so that everything a lost
+ * node has issued can be revoked. Their number is limited, because every node keeps all of them in
+ * memory.
+ */
 
 import { DpsError, plural, WriteScope } from '../../base/index.js'
 import * as wire from '../../wire/state/messages.js'
@@ -61,7 +78,10 @@ import {
 import { type Rights, rightsOfUser, storedRights } from './rights.js'
 import { starsKey } from './stars.js'
 
-/** An app that logs in by a QR code needs no invitation. */
+/**
+ * Audit log actions for creating a device token. An app that logs in with a QR code joins without
+ * an invitation.
+ */
 const DEVICE_ACTIONS = { invited: 'inviteDevice', joined: 'joinDevice' } as const
 
 const setUser = defineCommand({
@@ -141,7 +161,10 @@ const removeUser = defineCommand({
   },
 })
 
-/** The user can't log in until an admin sets a new password. An unknown name is ignored. */
+/**
+ * Removes a user's password, passkeys and logins, so that the user can't log in until an admin sets
+ * a new password. Does nothing if the user does not exist.
+ */
 const resetUser = defineCommand({
   type: 'resetUser',
   tag: 201,
@@ -211,7 +234,10 @@ const createToken = defineCommand({
   },
 })
 
-/** Only the first of several devices with the same code gets the token. */
+/**
+ * Redeems a device invitation code for a token. If several devices use the same code, only the
+ * first one succeeds.
+ */
 const joinDevice = defineCommand({
   type: 'joinDevice',
   tag: 212,
@@ -272,7 +298,7 @@ const setLink = defineCommand({
       ...(limitBytes !== undefined && { limitBytes }),
       ...(limitFiles !== undefined && { limitFiles }),
       ...(ttlMs !== undefined && { expiresAtMs: ttlMs === 0 ? 0 : timeMs + ttlMs }),
-      // Guests who add files need the rights of a writer.
+      // Guests need the writer role to upload files.
       ...(share && { share, role: share === 'drop' ? 'writer' : 'reader' }),
       ...(password && { password: password === 'none' ? undefined : password }),
     }
@@ -281,7 +307,10 @@ const setLink = defineCommand({
   },
 })
 
-/** Comes before the commit of the file, so that guests on several nodes can't exceed the limits together. */
+/**
+ * Charges a guest upload to a link's limits, or refunds it. This happens before the file is
+ * committed, so that guests uploading through different nodes can't jointly exceed the limits.
+ */
 const countGuestFile = defineCommand({
   type: 'countGuestFile',
   tag: 181,
@@ -303,7 +332,7 @@ const countGuestFile = defineCommand({
   },
 })
 
-/** Unknown ids are ignored, so that it can be repeated. */
+/** Revokes tokens. Unknown ids are ignored, which makes the command idempotent. */
 const removeTokens = defineCommand({
   type: 'removeTokens',
   tag: 143,
@@ -329,7 +358,10 @@ const removeTokens = defineCommand({
   },
 })
 
-/** Only the first one counts, because people have installed its certificate. */
+/**
+ * Sets the cluster's certificate authority. It fails if there already is an active one, because
+ * users may have installed its certificate.
+ */
 const setAuthority = defineCommand({
   type: 'setAuthority',
   tag: 144,
@@ -380,14 +412,20 @@ function putAuthority(view: Draft, authority: AuthorityRecord): void {
   )
 }
 
-/** Removes the key of the authority, so that no member signs with it. The next member that needs one creates it. */
+/**
+ * Retires the certificate authority by deleting its private key, so that no member signs with it
+ * again. The next member that needs a CA creates a new one.
+ */
 export function retireAuthority(view: Draft): void {
   const authority = readAuthority(view)
   if (authority === undefined) return
   view.put(AUTHORITY_KEY, AUTHORITY.encode({ ...authority, sealedKey: new Uint8Array(0) }))
 }
 
-/** The nodes that have issued the login or the token of the caller. A thief can use these through any node. */
+/**
+ * Returns the peer ids of the nodes that issued the caller's login or token. Someone who steals one
+ * of those nodes can use such a credential through any other node.
+ */
 function issuersBehind(view: Draft, caller: Caller | undefined): readonly string[] {
   if (caller?.kind === 'user') return readUser(view, caller.id)?.issuers ?? []
   const own = caller?.kind === 'token' ? readToken(view, caller.id) : undefined
@@ -404,14 +442,17 @@ function changedRights(before: User | undefined, command: SetUser): Rights {
   const { role = kept.role, paths = kept.paths } = command
   if (command.readOnlyPaths !== undefined)
     return { role, paths, readOnlyPaths: [...new Set(command.readOnlyPaths)] }
-  // A client that doesn't know read-only folders must not make anything in them writable.
+  // A client that is unaware of read-only folders must not make anything in them writable.
   const stillInside = kept.readOnlyPaths?.filter((path) => isInScope(paths, path)) ?? []
   const all = [...paths, ...stillInside.filter((path) => !paths.includes(path))]
   const scope = new WriteScope(kept)
   return { role, paths: all, readOnlyPaths: all.filter((path) => scope.isReadOnly(path)) }
 }
 
-/** @throws INVALID_ARGUMENT */
+/**
+ * Validates a combination of role and folders.
+ * @throws INVALID_ARGUMENT if an admin would be restricted, or if the read-only folders are invalid
+ */
 function checkRights({ role, paths, readOnlyPaths = [] }: Rights): void {
   if (role === 'admin' && !paths.includes('/')) {
     throw new DpsError('INVALID_ARGUMENT', 'an admin manages the whole cluster, not one folder', {
@@ -423,7 +464,7 @@ function checkRights({ role, paths, readOnlyPaths = [] }: Rights): void {
       hint: 'choose the role writer, or remove the read-only folders',
     })
   }
-  // The record stores a read-only folder twice.
+  // The record stores each read-only folder twice, so both count towards the size limit.
   if (readOnlyPaths.length > 0) checkPaths(paths, readOnlyPaths)
   const unknown = readOnlyPaths.find((path) => !paths.includes(path))
   if (unknown === undefined) return
@@ -431,7 +472,10 @@ function checkRights({ role, paths, readOnlyPaths = [] }: Rights): void {
   throw new DpsError('INVALID_ARGUMENT', message)
 }
 
-/** Describes a user's new folders for the audit log. Empty if the command doesn't change them. */
+/**
+ * Describes a user's new folders for the audit log. Returns an empty list if the command doesn't
+ * change them.
+ */
 function folderChanges(before: User | undefined, command: SetUser): string[] {
   const isAnyReadOnly = Boolean(command.readOnlyPaths?.length || before?.readOnlyPaths)
   if (command.paths === undefined && !(command.readOnlyPaths && isAnyReadOnly)) return []
@@ -450,7 +494,10 @@ function passkeysOf(
   return [...others, ...(passkey ? [{ ...passkey, createdAtMs }] : [])].slice(-PASSKEYS_MAX)
 }
 
-/** @throws RESOURCE_EXHAUSTED if there would be more than `max` */
+/**
+ * Adjusts the stored number of users or tokens by `change`.
+ * @throws RESOURCE_EXHAUSTED if the number would exceed `max`
+ */
 function count(view: Draft, what: keyof AccessTotals, change: number, max: number): void {
   const totals = readTotals(view)
   const next = totals[what] + change

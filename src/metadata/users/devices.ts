@@ -1,4 +1,7 @@
-/** The last contact and the trouble of each device, and the command that notes them. Pure. */
+/**
+ * Records each device's last contact and sync status, and defines the command that updates them.
+ * Pure.
+ */
 
 import * as wire from '../../wire/state/messages.js'
 import type { DeviceRecord } from '../../wire/state/types.js'
@@ -17,24 +20,35 @@ import { hasEnded } from './rights.js'
 
 export const DEVICE_RECORDS = recordCodec('a device', wire.DeviceRecord)
 
-/** A contact is dated by the arrival of its command, which may take this long. */
+/**
+ * Allowed delay between sending and applying a `noteDevice` command. Contact times are derived from
+ * the time of arrival, so they can be off by this much.
+ */
 const LATENCY_MS = 5_000
 const NODE_MARK = 'node '
 
-/** The id under which a node reports the pairs that it syncs itself. No token has such an id. */
+/**
+ * Returns the pseudo device id under which a node reports the folders that it syncs itself. It
+ * cannot collide with a token id.
+ */
 export function nodeAsDevice(peerId: string): string {
   return NODE_MARK + peerId
 }
 
+/** Returns the state key of a device's status record. */
 export function deviceKey(id: string): KeyText {
   return keyOf(PREFIX.devices, id)
 }
 
+/** Returns a device's last reported status, or undefined if it has no record. */
 export function readDevice(state: Getter, id: string): DeviceRecord | undefined {
   return state.get(deviceKey(id))?.record(DEVICE_RECORDS)
 }
 
-/** The name of a device or node, and its user ('' for the owner). Undefined if it was removed. */
+/**
+ * Returns the name and user of a device or node, or undefined if it was removed. The user is '' for
+ * the owner.
+ */
 export function computerWithId(
   state: Getter,
   id: string,
@@ -50,12 +64,17 @@ export function computerWithId(
   return works ? { name: token.label, user: token.user } : undefined
 }
 
-/** Whether the pair with this folder in the drive waits for an answer. */
+/**
+ * Checks whether the sync pair for this drive folder is waiting for the user to answer a question.
+ */
 export function isAsking(record: Pick<DeviceRecord, 'pairs'> | undefined, path: string): boolean {
   return record?.pairs.some((pair) => pair.path === path && pair.state === 'asking') ?? false
 }
 
-/** Ignores a device that was removed, and a contact that is older than the one in the record. */
+/**
+ * Records a device's last contact and the status of its sync pairs. Reports from removed devices,
+ * and reports older than the stored one, are ignored.
+ */
 export const noteDevice = defineCommand({
   type: 'noteDevice',
   tag: 231,
@@ -66,7 +85,7 @@ export const noteDevice = defineCommand({
     const before = readDevice(view, id)
     const contactAtMs = Math.max(0, timeMs - agoMs)
     const { contactAtMs: savedMs = 0 } = before ?? {}
-    // A date in the future is from a wrong clock.
+    // A stored time in the future comes from a wrong clock, so it must not block updates.
     const isOutdated = savedMs > contactAtMs + LATENCY_MS && savedMs <= timeMs
     if (computer === undefined || isOutdated) return {}
     const programVersion = noted.programVersion || before?.programVersion

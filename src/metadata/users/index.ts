@@ -1,4 +1,4 @@
-/** The records of users, tokens and S3 keys, with their commands. */
+/** Users, tokens and S3 keys in the replicated state: their records and commands. */
 export type {
   AccessToken,
   AuthorityName,

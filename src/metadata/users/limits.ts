@@ -1,32 +1,38 @@
-/** Limits for the records of people and tokens, and checks of their fields. Pure. */
+/** Limits and field validation for user and token records. Pure. */
 
 import { DpsError } from '../../base/index.js'
 import type { NewPasskey, PasswordHash } from '../../wire/state/types.js'
 import { TARGET_BYTES_MAX } from '../namespace/index.js'
 
-/** Every node keeps all of them in memory. */
+/** Maximum number of users. Every node keeps all of them in memory. */
 export const USERS_MAX = 10_000
 export const TOKENS_MAX = 10_000
-/** The most tokens that one command removes. */
+/** Maximum number of tokens that one command can remove. */
 export const TOKENS_REMOVED_MAX = 1024
-/** The most folders of one user or token. */
+/** Maximum number of folders per user or token. */
 const PATHS_MAX = 64
-/** The limit for all their paths together. The record of a user must fit into a row of a sealed state. */
+/**
+ * Maximum total length, in bytes, of a user's or token's folder paths. A user's record must fit
+ * into one row of a sealed state.
+ */
 const PATHS_BYTES_MAX = 16 * 1024
 const TOKEN_TTL_MS_MAX = 100 * 365 * 24 * 3600_000
 const LABEL_BYTES_MAX = 128
-/** Of one user. When there are more, the oldest is removed. */
+/** Maximum number of passkeys per user. Adding another one removes the oldest. */
 export const PASSKEYS_MAX = 16
-/** Of one user. When there are more, the oldest is forgotten. */
+/** Maximum number of issuing nodes recorded per user. Adding another one drops the oldest. */
 export const ISSUERS_MAX = 32
 export const FORMER_AUTHORITIES_MAX = 16
 export const AUTHORITY_BYTES_MAX = 16 * 1024
 const PASSKEY_ID_BYTES_MAX = 1023
-/** An RSA key of 4096 bits has 550 bytes. */
+/** Maximum size of a passkey's public key, in bytes. A 4096-bit RSA key takes 550 bytes. */
 const PUBLIC_KEY_BYTES_MAX = 1024
 
 const NAME = /^[a-z0-9][a-z0-9._@+-]{0,63}$/
-/** The names of others than people are these words, or begin with them: in the audit log, and as the owners of locks and open files. */
+/**
+ * Names that users cannot have. Actors that are not users are identified by these words, or by
+ * names that start with them, in the audit log and as owners of locks and open files.
+ */
 const RESERVED = [
   'owner',
   'browser',
@@ -40,7 +46,10 @@ const RESERVED = [
 ]
 const TOKEN_ID = /^[a-z0-9]{8,32}$/
 
-/** @throws INVALID_ARGUMENT */
+/**
+ * Validates a user name.
+ * @throws INVALID_ARGUMENT if the name is malformed or reserved
+ */
 export function checkName(name: string): void {
   if (!NAME.test(name)) {
     throw new DpsError('INVALID_ARGUMENT', `'${name.slice(0, 80)}' can't be the name of a user`, {
@@ -53,7 +62,11 @@ export function checkName(name: string): void {
   })
 }
 
-/** @throws INVALID_ARGUMENT unless the paths are written as in `/a/b` */
+/**
+ * Validates the folders of a user or token.
+ * @throws INVALID_ARGUMENT unless all paths are absolute and normalized, like `/a/b`, and within
+ *   the limits on number and size
+ */
 export function checkPaths(paths: readonly string[], readOnlyPaths: readonly string[] = []): void {
   if (paths.length === 0 || paths.length > PATHS_MAX) {
     throw new DpsError('INVALID_ARGUMENT', `1 to ${PATHS_MAX} folders are possible`)
@@ -73,16 +86,21 @@ export function checkPaths(paths: readonly string[], readOnlyPaths: readonly str
   throw new DpsError('INVALID_ARGUMENT', message, { hint: 'name a folder above them instead' })
 }
 
+/**
+ * Validates the display name of a token, passkey or login.
+ * @throws INVALID_ARGUMENT if it is too long
+ */
 export function checkLabel(label: string): void {
   if (Buffer.byteLength(label) <= LABEL_BYTES_MAX) return
   throw new DpsError('INVALID_ARGUMENT', `a name has at most ${LABEL_BYTES_MAX} bytes`)
 }
 
 /**
- * A device's name becomes a part of file names, so it must be valid on every system.
+ * Validates a device name. The name becomes part of file names, so it must be valid on every
+ * operating system.
  *
- * @throws INVALID_ARGUMENT unless it has 1 to 63 ASCII letters, digits, `.`, `_` or `-`, and begins with a letter or
- * digit
+ * @throws INVALID_ARGUMENT unless it consists of 1 to 63 ASCII letters, digits, `.`, `_` or `-`,
+ *   and starts with a letter or digit
  */
 export function checkDeviceName(name: string): void {
   if (/^[A-Za-z0-9][\w.-]{0,62}$/.test(name)) return
@@ -91,16 +109,27 @@ export function checkDeviceName(name: string): void {
   })
 }
 
+/**
+ * Validates a token's lifetime.
+ * @throws INVALID_ARGUMENT if it exceeds 100 years
+ */
 export function checkLifetime(ttlMs: number): void {
   if (ttlMs <= TOKEN_TTL_MS_MAX) return
   throw new DpsError('INVALID_ARGUMENT', 'a token is valid for at most 100 years')
 }
 
+/**
+ * Validates a token id.
+ * @throws INVALID_ARGUMENT unless it consists of 8 to 32 lowercase letters and digits
+ */
 export function checkTokenId(id: string): void {
   if (!TOKEN_ID.test(id)) throw new DpsError('INVALID_ARGUMENT', 'invalid id of a token')
 }
 
-/** Other members check passwords with these parameters, so they must not cost too much. */
+/**
+ * Validates a password hash and its scrypt parameters. The cost is capped because other members
+ * have to verify passwords with the same parameters.
+ */
 export function checkPassword({ salt, hash, log2N, r, p }: PasswordHash): void {
   const isValid =
     salt.byteLength === 16 &&
@@ -113,6 +142,10 @@ export function checkPassword({ salt, hash, log2N, r, p }: PasswordHash): void {
   if (!isValid) throw new DpsError('INVALID_ARGUMENT', 'invalid hash of a password')
 }
 
+/**
+ * Validates the sizes of a passkey's id, public key and name.
+ * @throws INVALID_ARGUMENT if the id or key is empty, or if any of them is too long
+ */
 export function checkPasskey({ id, publicKey, name }: NewPasskey): void {
   checkLabel(name)
   const isValid =

@@ -1,15 +1,21 @@
-/** How much guests may add with a link. Pure. */
+/** Limits on how much guests may upload through a share link. Pure. */
 
 import { DpsError, plural } from '../../base/index.js'
 import type { AccessToken } from '../../wire/state/types.js'
 
-/** Enough for the photos of a trip. A link that gets into the wrong hands can't fill a disk with it. */
+/**
+ * Default upload limit of a link, in bytes. It is enough for the photos from a trip, but too little
+ * for a leaked link to fill a disk.
+ */
 const LINK_BYTES = 1_000_000_000
 const LINK_FILES = 1000
 
 type Counted = Pick<AccessToken, 'limitBytes' | 'limitFiles' | 'usedBytes' | 'usedFiles'>
 
-/** The limits of a link and how much of them is used, with the defaults filled in. A limit of 0 means no limit. */
+/**
+ * Returns a link's upload limits and current usage, with defaults filled in. A limit of 0 means
+ * unlimited.
+ */
 export function linkQuota({
   limitBytes = LINK_BYTES,
   limitFiles = LINK_FILES,
@@ -19,7 +25,10 @@ export function linkQuota({
   return { limitBytes, limitFiles, usedBytes, usedFiles }
 }
 
-/** @throws RESOURCE_EXHAUSTED unless a link has room for one more file of this size */
+/**
+ * Checks that a link's limits allow uploading one more file of this size.
+ * @throws RESOURCE_EXHAUSTED if the size or file count limit would be exceeded
+ */
 export function checkLinkRoom(link: Counted, sizeBytes: number): void {
   const { limitBytes, limitFiles, usedBytes, usedFiles } = linkQuota(link)
   const isTooLarge = limitBytes > 0 && usedBytes + sizeBytes > limitBytes

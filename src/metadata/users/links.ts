@@ -1,4 +1,7 @@
-/** A link is for the folder that was shared, and not for another one that gets its name later. Pure. */
+/**
+ * Binds a share link to the folder that was shared, so that the link doesn't expose a different
+ * folder that later takes the same path. Pure.
+ */
 import type { AccessToken } from '../../wire/state/types.js'
 import type { ApplyContext, Getter } from '../machine/index.js'
 import {
@@ -9,19 +12,28 @@ import {
   readEntry,
 } from '../namespace/index.js'
 
-/** Returns the `folderId` of a new link to this path. That folder no longer ends with its last key of S3. */
+/**
+ * Returns the `folderId` for a new link to this path. It also makes that folder explicit, so that
+ * it is not removed along with its last S3 key.
+ */
 export function bindLink(context: ApplyContext, path: string): DirectoryId | undefined {
   const id = folderAt(context.view, path)
   if (id !== undefined) keepDirectory(context, id)
   return id
 }
 
-/** Whether the folder of a link was moved, removed or replaced. False again when it comes back. */
+/**
+ * Checks whether a link's folder has been moved, removed or replaced. The result becomes false
+ * again if the folder returns to its path.
+ */
 export function isDisplaced(state: Getter, { folderId, paths }: AccessToken): boolean {
   return folderId !== undefined && folderAt(state, paths[0]!) !== folderId
 }
 
-/** The folder at a path, or else the folder in which the path ends. Editors replace a file, so its own id doesn't last. */
+/**
+ * Returns the id of the folder at a path or, if the path is not a folder, of its parent. A file's
+ * own id would not be stable enough, because editors save by replacing the file.
+ */
 function folderAt(state: Getter, path: string): DirectoryId | undefined {
   const names = namesOfPath(path)
   let id = ROOT_DIRECTORY

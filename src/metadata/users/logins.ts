@@ -1,8 +1,8 @@
 /**
- * The logins of each user in browsers, and the commands that change them. Pure.
+ * Records each user's browser logins, and defines the commands that change them. Pure.
  *
- * The secret of a login stays on the node that has opened it. The state lists the login, so that it can be seen and
- * ended through any node.
+ * A login's secret stays on the node that created it. The replicated state only lists the login, so
+ * that it can be viewed and revoked through any node.
  */
 
 import { DpsError } from '../../base/index.js'
@@ -21,19 +21,19 @@ import { checkLabel } from './limits.js'
 import { readUser } from './records.js'
 import { loginVersion } from './rights.js'
 
-/** The most logins of one user, on all nodes together. When there are more, the oldest ends. */
+/** Maximum number of logins per user across all nodes. Adding another one revokes the oldest. */
 export const LOGINS_MAX = 64
 
 const TEXTS = ['id', 'name', 'from', 'nodeName'] as const
 
 export const LOGINS = recordCodec('logins', wire.Logins)
 
-/** The oldest first. */
+/** Returns a user's logins, oldest first. */
 export function readLogins(state: Getter, user: string): readonly LoginRecord[] {
   return state.get(keyOf(PREFIX.logins, user))?.record(LOGINS) ?? []
 }
 
-/** Ends all other logins of the user. */
+/** Revokes all of a user's logins except those for which `isKept` returns true. */
 export function keepLogins(
   view: Draft,
   user: string,
@@ -46,7 +46,9 @@ export function keepLogins(
   else view.putRecord(keyOf(PREFIX.logins, user), kept, LOGINS)
 }
 
-/** Idempotent. */
+/**
+ * Records a new login, unless the user's password has changed since it was verified. Idempotent.
+ */
 const addLogin = defineCommand({
   type: 'addLogin',
   tag: 210,
@@ -54,7 +56,7 @@ const addLogin = defineCommand({
   check: ({ login }) => {
     for (const name of TEXTS) checkLabel(login[name])
   },
-  // The node that has checked the password records the login.
+  // The node that verified the password writes the audit entry.
   audit: null,
   apply: ({ view }, { user: name, version, login }) => {
     const user = readUser(view, name)

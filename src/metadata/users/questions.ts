@@ -1,7 +1,9 @@
 /**
- * Questions of sync about mass changes, their answers, and the commands that change them. Pure.
+ * Records the confirmation questions that sync asks before a mass change, along with their answers,
+ * and defines the commands that change them. Pure.
  *
- * The changes of a question are final, so an answer to its id holds for exactly what the person has seen.
+ * The changes listed in a question are immutable, so an answer to a question id applies to exactly
+ * what the user saw.
  */
 
 import { type AbortOptions, DAY_MS, DpsError, plural, WriteScope } from '../../base/index.js'
@@ -23,14 +25,23 @@ import { listRecords, readToken } from './records.js'
 export const QUESTION_RECORDS = recordCodec('questions', wire.QuestionRecords)
 const CHANGES = recordCodec('the changes of a question', wire.QuestionedChanges)
 
-/** A computer that is off for longer asks for itself. A pair that still waits repeats its question. */
+/**
+ * How long questions and answers are kept. A computer that was offline for longer asks its own
+ * question, and a sync pair that is still waiting asks again.
+ */
 const KEPT_MS = 30 * DAY_MS
-/** The most open questions of one person's devices, and the most answers to them. No quota counts these records. */
+/**
+ * Maximum number of open questions across one user's devices and, separately, of answers. These
+ * records do not count towards any quota.
+ */
 const QUESTIONS_MAX = 32
-/** The most open questions of one device, so that it doesn't displace those of others. */
+/**
+ * Maximum number of open questions per device, so that one device can't evict the questions of
+ * others.
+ */
 const OF_ONE_MAX = 8
 
-/** The questions of all users, by name. '' is the owner. */
+/** Returns all questions, grouped by user name. The name '' stands for the owner. */
 export function listQuestions(
   view: View,
   options?: AbortOptions,
@@ -39,19 +50,28 @@ export function listQuestions(
   return listRecords(view, PREFIX.questions, (user, bytes) => [user, decode(bytes)], options)
 }
 
+/** Returns the changes that a question is about, or an empty set if the id is unknown. */
 export function readQuestionedChanges(state: Getter, id: string): QuestionedChanges {
   const found = state.get(keyOf(PREFIX.questionedChanges, id))?.record(CHANGES)
   return found ?? { places: [], fingerprints: '' }
 }
 
+/**
+ * Checks whether a question or answer has expired. A timestamp too far in the future also counts as
+ * expired.
+ */
 export function hasQuestionExpired({ atMs }: QuestionRecord, nowMs: number): boolean {
   return Math.abs(nowMs - atMs) >= KEPT_MS
 }
 
+/** Returns the NOT_FOUND error for a question that is no longer open. */
 export function noQuestion(): DpsError {
   return new DpsError('NOT_FOUND', 'this question was answered or has changed meanwhile')
 }
 
+/**
+ * Removes those of a user's questions that match a predicate, along with their recorded changes.
+ */
 export function removeQuestionsIf(
   view: Draft,
   user: string,
@@ -74,7 +94,10 @@ function findQuestion(state: Getter, user: string, id: string): QuestionRecord |
   return readQuestions(state, user).find((question) => question.id === id)
 }
 
-/** Saves it as the newest. Beyond the limits, the oldest of its kind go: a question never displaces an answer. */
+/**
+ * Stores a question or answer as the user's newest. If that exceeds a limit, the oldest record of
+ * the same kind is evicted, so an open question never evicts an answer.
+ */
 function putQuestion(view: Draft, user: string, question: QuestionRecord): void {
   const all = [...readQuestions(view, user).filter(({ id }) => id !== question.id), question]
   view.putRecord(keyOf(PREFIX.questions, user), all, QUESTION_RECORDS)
@@ -120,7 +143,7 @@ const answerQuestion = defineCommand({
     return { subject: withValues(choice, counts), path, isRoutine: true }
   },
   apply: ({ view, timeMs, caller, rights }, { user, id, choice }) => {
-    // A stolen laptop must not approve deletions, nor may a token that it has made.
+    // Neither a stolen laptop nor a token that it created may approve deletions.
     if (caller !== undefined && caller.kind !== 'user') {
       throw new DpsError('PERMISSION_DENIED', 'only a person can answer, not a device or a token', {
         hint: 'log in to the web app, and open Devices',
@@ -136,7 +159,7 @@ const answerQuestion = defineCommand({
   },
 })
 
-/** Unknown ids are ignored. */
+/** Removes questions by id. Unknown ids are ignored. */
 const removeQuestions = defineCommand({
   type: 'removeQuestions',
   tag: 234,

@@ -1,4 +1,4 @@
-/** Keys of the records about people and tokens, and functions that read them. */
+/** State keys, codecs and read functions for user and token records. */
 
 import { createHash } from 'node:crypto'
 import { type AbortOptions, DpsError } from '../../base/index.js'
@@ -32,14 +32,26 @@ export const ACCESS_TOTALS_KEY = keyOf(PREFIX.meta, 'access')
 
 export const AUTHORITY_KEY = keyOf(PREFIX.meta, 'ca')
 
+/**
+ * Returns the record of the cluster's certificate authority, which may be retired. Returns
+ * undefined if none was ever created.
+ */
 export function readAuthority(state: Getter): AuthorityRecord | undefined {
   return state.get(AUTHORITY_KEY)?.record(AUTHORITY)
 }
 
+/**
+ * Checks whether a certificate authority has been retired, which means that its private key was
+ * deleted.
+ */
 export function isRetired({ sealedKey }: AuthorityRecord): boolean {
   return sealedKey.byteLength === 0
 }
 
+/**
+ * Returns a certificate authority's name and the SHA-256 fingerprint of its certificate, in
+ * hexadecimal.
+ */
 export function nameOfAuthority({
   name,
   certificate,
@@ -47,14 +59,17 @@ export function nameOfAuthority({
   return { name, fingerprint: createHash('sha256').update(certificate).digest('hex') }
 }
 
+/** Returns the state key of a user's record. */
 export function userKey(name: string): KeyText {
   return keyOf(PREFIX.users, name)
 }
 
+/** Returns the state key of a token's record. */
 export function tokenKey(id: string): KeyText {
   return keyOf(PREFIX.tokens, id)
 }
 
+/** Returns the user with this name, or undefined if there is none. */
 export function readUser(state: Getter, name: string): User | undefined {
   return state.get(userKey(name))?.record(USERS)
 }
@@ -66,32 +81,40 @@ export function noUser(name: string): DpsError {
   })
 }
 
-/** The record of a user without password and passkeys. For the history. */
+/**
+ * Strips the password, passkeys and issuers from an encoded user record, so that it can be stored
+ * in the history.
+ */
 export function withoutSecrets(record: Uint8Array): Uint8Array {
   const { password: _, ...user } = USERS.decode(record)
   return USERS.encode({ ...user, passwordIndex: 0, passkeys: [], issuers: [] })
 }
 
+/**
+ * Returns the token with this id, or undefined if there is none. Does not check whether the token
+ * is still valid.
+ */
 export function readToken(state: Getter, id: string): AccessToken | undefined {
   return state.get(tokenKey(id))?.record(TOKENS)
 }
 
+/** Returns the stored counts of users and tokens. */
 export function readTotals(state: Getter): AccessTotals {
   const value = state.get(ACCESS_TOTALS_KEY)
   return value === undefined ? { users: 0, tokens: 0, shares: 0 } : value.record(ACCESS_TOTALS)
 }
 
-/** All users, in the order of their names. */
+/** Returns all users, sorted by name. */
 export function listUsers(view: View, options?: AbortOptions): Promise<User[]> {
   return listRecords(view, PREFIX.users, (_, bytes) => USERS.decode(bytes), options)
 }
 
-/** All tokens, in the order of their ids. */
+/** Returns all tokens, sorted by id. */
 export function listTokens(view: View, options?: AbortOptions): Promise<AccessToken[]> {
   return listRecords(view, PREFIX.tokens, (_, bytes) => TOKENS.decode(bytes), options)
 }
 
-/** All S3 keys, in the order of their ids. */
+/** Returns all S3 keys, sorted by id. */
 export function listS3Keys(
   view: View,
   options?: AbortOptions,
@@ -104,7 +127,10 @@ export function listS3Keys(
   )
 }
 
-/** All records with a prefix, in the order of their keys. `decode` gets the rest of the key. */
+/**
+ * Returns all records with a key prefix, sorted by key. `decode` receives each key without the
+ * prefix.
+ */
 export async function listRecords<T>(
   view: View,
   prefix: string,

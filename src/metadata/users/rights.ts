@@ -1,4 +1,4 @@
-/** The rights that a user, token or S3 key has in a state. Pure. */
+/** Computes the effective permissions of a user, token or S3 key in a given state. Pure. */
 
 import { DpsError, type Folders, UPLOADS_FOLDER, WriteScope } from '../../base/index.js'
 import type { S3KeyRecord, User, UserRole } from '../../wire/state/types.js'
@@ -10,12 +10,12 @@ import { readToken, readUser, S3_KEYS } from './records.js'
 import { s3KeyKey } from './s3-commands.js'
 import { ROLES } from './types.js'
 
-/** What a user, token or S3 key may do. */
+/** The permissions of a user, token or S3 key: a role, and the folders that it applies to. */
 export interface Rights extends Folders {
   readonly role: UserRole
 }
 
-/** The most that a token or S3 key without a user can do. */
+/** The upper bound on the permissions of a token or S3 key that has no user. */
 const UNRESTRICTED: Rights = { role: 'admin', paths: ['/'] }
 
 const NEEDED_ROLES: Readonly<Record<Caller['needs'], UserRole>> = {
@@ -31,8 +31,10 @@ const NAMES: Readonly<Record<Credential['kind'], string>> = {
 }
 
 /**
- * @param nowMs the time by which tokens expire
- * @throws UNAUTHENTICATED if the credential has ended, PERMISSION_DENIED if its role is too low
+ * Returns a caller's current permissions, after checking that they are sufficient for the request.
+ * @param nowMs the time against which token expiry is checked
+ * @throws UNAUTHENTICATED if the credential has expired or was revoked
+ * @throws PERMISSION_DENIED if its role is insufficient
  */
 export function checkedRights(state: Getter, caller: Caller, nowMs: number): CallerRights {
   const rights = rightsOf(state, caller, nowMs)
@@ -59,7 +61,10 @@ function isOfDevice(state: Getter, tokenId: string): boolean {
   return Boolean(device) || (parent !== '' && isOfDevice(state, parent))
 }
 
-/** A text, because versions outlive credentials. People choose labels freely, so a label never comes first. */
+/**
+ * Returns the caller's display name for file versions. It is stored as text because versions
+ * outlive credentials. The name never starts with a label, because users can choose labels freely.
+ */
 function actorOf(state: Getter, { kind, id }: Credential): string {
   if (kind === 'user') return id
   if (kind === 's3Key') return `S3 key ${id}`
@@ -70,8 +75,9 @@ function actorOf(state: Getter, { kind, id }: Credential): string {
 }
 
 /**
- * The author under which `undo` finds a caller's changes: `device <id>` or `user <id>`. It is never a name, because
- * others can have the same name. Undefined for the owner's tokens and for S3 keys: their changes are those of the node.
+ * Returns the author id under which `undo` finds a caller's changes: `device <id>` or `user <id>`.
+ * Names are not used, because they are not unique. Returns undefined for the owner's tokens and for
+ * S3 keys, whose changes are attributed to the node.
  */
 export function authorOf(state: Getter, caller: Credential | undefined): string | undefined {
   const token = caller?.kind === 'token' ? readToken(state, caller.id) : undefined
@@ -80,7 +86,10 @@ export function authorOf(state: Getter, caller: Credential | undefined): string 
   return userId ? `user ${userId}` : undefined
 }
 
-/** Describes an author for messages. @param author a result of {@link authorOf}, or a peer id */
+/**
+ * Describes an author for use in messages.
+ * @param author a result of {@link authorOf}, or a peer id
+ */
 export function authorName(state: Getter, author: string): string {
   const [kind, id = ''] = author.split(' ')
   if (kind === 'user') return 'the account of a user'
@@ -88,14 +97,14 @@ export function authorName(state: Getter, author: string): string {
   return readNode(state, author)?.name || author
 }
 
-/** Whether a caller is still an admin in this state. True without a caller. */
+/** Checks whether a caller is still an admin in this state. Always true if there is no caller. */
 export function mayManage(state: Getter, caller: Caller | undefined, nowMs: number): boolean {
   return caller === undefined || rightsOf(state, caller, nowMs)?.role === 'admin'
 }
 
 /**
- * Whether a caller may change a path, and everything below it, in this state. Always true without a caller: that is
- * the node or its owner.
+ * Checks whether a caller may change a path and everything below it in this state. Always true if
+ * there is no caller, which means that the node or its owner is acting.
  */
 export function mayWrite(
   state: Getter,
@@ -108,18 +117,24 @@ export function mayWrite(
   return rights !== undefined && rights.role !== 'reader' && new WriteScope(rights).hasTree(path)
 }
 
-/** A log index that changes with the password, and differs from that of a removed user with the same name. */
+/**
+ * Returns the version that a user's logins must match to stay valid. It is a log index that changes
+ * with the password and differs from that of any removed user with the same name.
+ */
 export function loginVersion({ id, passwordIndex }: Pick<User, 'id' | 'passwordIndex'>): number {
   return Math.max(id, passwordIndex)
 }
 
-/** The folders that a caller may use in this state. Undefined: all. */
+/**
+ * Returns the folders that a caller may access in this state, or undefined if the caller is
+ * unrestricted.
+ */
 export function scopeOfCaller(state: Getter, caller: Caller | undefined): Scope | undefined {
   if (caller === undefined || caller.skipsPathCheck) return undefined
   return rightsOf(state, caller, 0)?.paths ?? []
 }
 
-/** Whether a credential has ended in another way than by its date. */
+/** Checks whether a credential has become invalid for any reason other than expiry. */
 export function hasEnded(state: Getter, credential: Credential): boolean {
   return rightsOf(state, credential, 0) === undefined
 }
@@ -136,16 +151,22 @@ function rightsOf(
   }
   const key = state.get(s3KeyKey(id))?.record(S3_KEYS)
   const rights = key && rightsOfS3Key(key, (name) => readUser(state, name))
-  // The parts of all uploads are in one folder, which no key of an object can name.
+  // All upload parts are stored in one folder, which no object key can refer to.
   return rights && { ...rights, paths: [...rights.paths, `/${UPLOADS_FOLDER}`] }
 }
 
-/** Returns the rights in a user's record. Use this, and not the record's `role`, to find out whether a user may write. */
+/**
+ * Returns the permissions stored in a user's record. Always use this instead of the record's `role`
+ * to find out whether a user may write.
+ */
 export function rightsOfUser({ role, isWriter, paths, readOnlyPaths = [] }: User): Rights {
   return { role: isWriter ? 'writer' : role, paths, readOnlyPaths }
 }
 
-/** Returns the fields of a user's record for these rights. The inverse of {@link rightsOfUser}. */
+/**
+ * Converts permissions to the fields of a user's record. This is the inverse of
+ * {@link rightsOfUser}.
+ */
 export function storedRights({
   role,
   paths,
@@ -155,7 +176,7 @@ export function storedRights({
   return { role: 'reader', paths, readOnlyPaths, ...(role === 'writer' && { isWriter: true }) }
 }
 
-/** Returns the current rights of an S3 key, or undefined if its user was removed. */
+/** Returns the current permissions of an S3 key, or undefined if its user was removed. */
 export function rightsOfS3Key(
   { path, readOnly, user: name, userId }: Omit<S3KeyRecord, 'sealed'>,
   findUser: (name: string) => User | undefined,
@@ -167,15 +188,15 @@ export function rightsOfS3Key(
 }
 
 /**
- * Returns the rights that a token or S3 key has now: its own, but never more than those of its user.
+ * Returns the effective permissions of a token or S3 key: its own, capped by those of its user.
  *
- * @param user undefined for one of the node's owner
+ * @param user undefined if the token or key belongs to the node's owner
  */
 export function limitedBy(own: Pick<Rights, 'role' | 'paths'>, user: User | undefined): Rights {
   const limit = user === undefined ? UNRESTRICTED : rightsOfUser(user)
   const paths = commonPaths(own.paths, limit.paths)
   const writable = new WriteScope(limit)
-  // Only a token for everything can manage the cluster.
+  // Only a token with access to the whole drive can manage the cluster.
   const most = lower(limit.role, paths.includes('/') ? 'admin' : 'writer')
   const readOnlyPaths = paths.filter((path) => !writable.has(path))
   const readOnlyAbove = (limit.readOnlyPaths ?? []).filter(
@@ -203,7 +224,10 @@ function lower(a: UserRole, b: UserRole): UserRole {
   return ROLES.indexOf(a) < ROLES.indexOf(b) ? a : b
 }
 
-/** The folders that both lists allow. */
+/**
+ * Returns the intersection of two folder lists: the paths in either list that the other list also
+ * covers.
+ */
 export function commonPaths(a: readonly string[], b: readonly string[]): string[] {
   const inside = (paths: readonly string[], folders: readonly string[]) =>
     paths.filter((path) => isInScope(folders, path))

@@ -1,10 +1,11 @@
-/** The commands that create and remove the access keys of S3 clients. Pure. */
+/** Commands that create and remove S3 access keys. Pure. */
 
 import { DpsError } from '../../base/index.js'
 import * as wire from '../../wire/state/messages.js'
 import { defineCommand, type KeyText, keyOf, PREFIX, withValues } from '../machine/index.js'
 import { noUser, readUser, S3_KEYS } from './records.js'
 
+/** Returns the state key of an S3 access key's record. */
 export function s3KeyKey(id: string): KeyText {
   return keyOf(PREFIX.s3Keys, id)
 }

@@ -1,16 +1,21 @@
-/** The text of a token, and the hash that the state has of it. */
+/** Formats access tokens and computes the hash that the state stores for them. */
 import { createHash } from 'node:crypto'
 
 /**
+ * Builds an access token from its id and secret.
  * @param secret 32 random bytes
- * @returns `text`: what clients send, `dps_<id>_<secret in base64url>`. `secretHash`: what the state stores
+ * @returns `text`, which clients send (`dps_<id>_<secret in base64url>`), and `secretHash`, which
+ *   the state stores
  */
 export function tokenFrom(id: string, secret: Uint8Array): { text: string; secretHash: Buffer } {
   const written = Buffer.from(secret).toString('base64url')
   return { text: `dps_${id}_${written}`, secretHash: secretHashOf(written) }
 }
 
-/** The SHA-256 of a token's secret, 32 bytes. @param written the secret in base64url, as it is in the token */
+/**
+ * Returns the SHA-256 hash (32 bytes) of a token's secret.
+ * @param written the secret in base64url, exactly as it appears in the token
+ */
 export function secretHashOf(written: string): Buffer {
   return createHash('sha256').update(written).digest()
 }

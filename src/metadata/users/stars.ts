@@ -1,4 +1,4 @@
-/** The stars (favourites) of each person, and the command that changes them. Pure. */
+/** Records each user's stars (favorites), and defines the command that changes them. Pure. */
 
 import { DpsError } from '../../base/index.js'
 import * as wire from '../../wire/state/messages.js'
@@ -14,17 +14,24 @@ import {
 } from '../machine/index.js'
 import { readToken } from './records.js'
 
-/** The stars of a person are one record, which each change writes anew, and which no quota counts. */
+/**
+ * Maximum number of stars per user. They are stored in one record, which is rewritten on every
+ * change and does not count towards any quota.
+ */
 const STARS_MAX = 1000
 const NAMES_BYTES_MAX = 100_000
 
 const STARS = recordCodec('stars', wire.Stars)
 
+/** Returns the state key of a user's stars. The name '' stands for the owner. */
 export function starsKey(person: string): KeyText {
   return keyOf(PREFIX.stars, person)
 }
 
-/** The name of the user behind a caller, or '' for the owner. Undefined for keys, links, and tokens without a user. */
+/**
+ * Returns the name of the user behind a caller, or '' for the owner. Returns undefined for S3 keys,
+ * links, and tokens without a user.
+ */
 export function personOf(state: Getter, caller: Credential | undefined): string | undefined {
   if (caller === undefined) return ''
   if (caller.kind === 'user') return caller.id
@@ -32,17 +39,24 @@ export function personOf(state: Getter, caller: Credential | undefined): string 
   return token?.user && !token.share ? token.user : undefined
 }
 
+/** Returns a user's stars, or an empty list if there are none. */
 export function readStars(state: Getter, person: string): readonly Star[] {
   return state.get(starsKey(person))?.record(STARS) ?? []
 }
 
-/** Whether one person may have these stars: both their number and the bytes of their names are limited. */
+/**
+ * Checks whether a user's stars are within the limits on their number and the total length of their
+ * names.
+ */
 export function starsFit(stars: readonly Star[]): boolean {
   const namesBytes = stars.reduce((sum, { name }) => sum + Buffer.byteLength(name), 0)
   return stars.length <= STARS_MAX && namesBytes <= NAMES_BYTES_MAX
 }
 
-/** @throws RESOURCE_EXHAUSTED unless {@link starsFit} */
+/**
+ * Enforces the limits on a user's stars.
+ * @throws RESOURCE_EXHAUSTED if {@link starsFit} returns false
+ */
 export function checkStarsFit(stars: readonly Star[]): void {
   if (starsFit(stars)) return
   throw new DpsError(
@@ -52,7 +66,10 @@ export function checkStarsFit(stars: readonly Star[]): void {
   )
 }
 
-/** Changes the stars of its caller. Idempotent. A star grants nothing: rights are checked when stars are listed. */
+/**
+ * Adds and removes stars for the caller. Idempotent. A star grants no access, because permissions
+ * are checked when stars are listed.
+ */
 export const setStars = defineCommand({
   type: 'setStars',
   tag: 230,

@@ -1,14 +1,20 @@
-/** People, tokens and their rights, as the members of the cluster agree on them. */
+/** Types for users, tokens and their permissions in the replicated state. */
 
-/** Each role may do everything that the roles before it may do. */
+/**
+ * The user roles, from least to most privileged. Each role includes the permissions of those before
+ * it.
+ */
 export const ROLES = ['reader', 'writer', 'admin'] as const
 
 export interface CertificateAuthority {
   name: string
-  /** DER. */
+  /** The CA certificate, DER-encoded. */
   certificate: Uint8Array
-  /** PKCS #8 in DER. Must not be logged. */
+  /** The private key, as DER-encoded PKCS #8. Must not be logged. */
   key: Uint8Array
-  /** Names for which it may sign, besides those that only exist in local networks. */
+  /**
+   * The host names that the CA may sign for, in addition to names that exist only on local
+   * networks.
+   */
   hosts: readonly string[]
 }

@@ -1,25 +1,38 @@
-/** Whether cold files can be read, as far as the writers of their vaults have found out. Pure. */
+/**
+ * Determines whether files in cold storage are readable, based on what the vault writers have
+ * reported. Pure.
+ */
 import type { VaultRecord } from '../../wire/state/types.js'
 import { coldParts, coldTotalsOf, type FileId, listVaults } from '../contents/index.js'
 import type { Getter } from '../machine/index.js'
 import { readNode } from '../members/index.js'
 import { isInS3, vaultNamed } from './records.js'
 
-/** Numbers of cold contents. */
+/** Counts of cold objects that cannot be read, by cause. */
 export interface ColdHealth {
-  /** Current files need them, and every vault has answered that it lacks a part. */
+  /** Number of objects that current files need and that every vault has reported as incomplete. */
   lost: number
-  /** Their own vault is away, refuses, or waits for them from another vault. They are not known to be lost. */
+  /**
+   * Number of objects whose vault is unreachable, denies access, or is waiting for a copy from
+   * another vault. They are not known to be lost.
+   */
   unavailable: number
-  /** Their vault lacks a part, but only removed or replaced files need them. */
+  /**
+   * Number of objects that are incomplete in their vault, but are needed only by removed or
+   * replaced files.
+   */
   past: number
 }
 
+/**
+ * Counts the cold objects that are lost or unavailable, summed over the given vaults (by default,
+ * all of them).
+ */
 export function coldHealthOf(state: Getter, vaults = listVaults(state)): ColdHealth {
   const health = { lost: 0, unavailable: 0, past: 0 }
   for (const vault of vaults) {
     const { files, segments = 0, faulty, lost, unknown } = coldTotalsOf(state, vault.name)
-    // The totals don't tell how many files the segments belong to.
+    // The totals don't say how many files the segments belong to.
     const sound = Math.max(files - faulty, Math.min(1, files + segments - faulty))
     health.lost += lost
     health.unavailable += unknown + (isAway(state, vault) ? sound : 0)
@@ -28,7 +41,10 @@ export function coldHealthOf(state: Getter, vaults = listVaults(state)): ColdHea
   return health
 }
 
-/** Why a cold or partly cold content can't be read, and the vault that is the cause. Undefined if no such problem is known. */
+/**
+ * Returns why a cold or partly cold file cannot be read, and which vault is responsible. Returns
+ * undefined if no problem is known.
+ */
 export function coldStateOf(
   state: Getter,
   fileId: FileId,
@@ -44,7 +60,10 @@ export function coldStateOf(
   return unavailable && { state: 'unavailable', vault: unavailable.vault }
 }
 
-/** Whether the vault is there, its last tasks have found nothing wrong, and no other cluster may be pruning it. */
+/**
+ * Checks whether a vault is healthy: it is reachable, its latest tasks found no problems, and no
+ * other cluster could be pruning it.
+ */
 export function isVaultSound(state: Getter, name: string): boolean {
   const vault = vaultNamed(state, name)
   const { failures, damage } = vault.state
@@ -56,7 +75,10 @@ export function isVaultSound(state: Getter, name: string): boolean {
   )
 }
 
-/** Whether contents can move to the vault now when the disks fill, as far as the cluster knows. */
+/**
+ * Checks whether the vault can currently accept overflow from full disks, as far as the cluster
+ * knows.
+ */
 export function takesOverflow(state: Getter, vault: VaultRecord | undefined): boolean {
   return (
     vault?.settings.isOverflow === true &&
@@ -71,7 +93,7 @@ function isAway(view: Getter, vault: VaultRecord): boolean {
   return vault.state.failures.some(({ isUnreadable }) => isUnreadable) || isFolderAway(view, vault)
 }
 
-/** Whether the vault is a folder of a node that is offline or removed. */
+/** Checks whether the vault is a local folder on a node that is offline or has been removed. */
 export function isFolderAway(view: Getter, { settings, writer }: VaultRecord): boolean {
   const { state = 'removed' } = readNode(view, writer) ?? {}
   return !isInS3(settings) && ['offline', 'removed'].includes(state)

@@ -1,4 +1,4 @@
-/** The commands that change vaults, and move contents into the cold tier. Pure. */
+/** Commands that manage vaults and move file data to the cold tier. Pure. */
 
 import { DAY_MS, DpsError } from '../../base/index.js'
 import * as wire from '../../wire/state/messages.js'
@@ -29,13 +29,15 @@ import {
 } from './records.js'
 import { withTraffic } from './traffic.js'
 
-/** All vaults share one record. */
+/** Maximum number of vaults per cluster. All of them are stored in a single record. */
 const VAULTS_MAX = 8
 const NAME = /^[a-z0-9][a-z0-9._-]{0,31}$/
 
 /**
- * @throws INVALID_ARGUMENT for an invalid name, ALREADY_EXISTS if a vault has it, RESOURCE_EXHAUSTED if the cluster can
- * have no more vaults
+ * Checks that a vault with this name can be added.
+ * @throws INVALID_ARGUMENT if the name is invalid
+ * @throws ALREADY_EXISTS if a vault with this name exists
+ * @throws RESOURCE_EXHAUSTED if the cluster already has the maximum number of vaults
  */
 export function checkNewVault(state: Getter, name: string): void {
   const vaults = listVaults(state)
@@ -54,7 +56,10 @@ export function checkNewVault(state: Getter, name: string): void {
   }
 }
 
-/** Adds a vault, changes its settings, or replaces it by a take-over. A running task of its writer ends. */
+/**
+ * Adds a vault, changes its settings, or replaces it in a takeover. This issues a new fencing
+ * token, which aborts any task that the vault's writer is running.
+ */
 const putVault = defineCommand({
   type: 'putVault',
   tag: 220,
@@ -81,12 +86,13 @@ const putVault = defineCommand({
     checkOverflow(view, { name, settings })
     if (hasColdContents(view, name)) checkExcludesNothing({ name, settings })
     if (former?.id === id) {
-      // Objects at another place, and those that were written without a lock, must be locked first.
+      // Objects at a new location, and objects that were written without a lock, have yet to be
+      // locked.
       const { location, endpoint, lockMs } = former.settings
       const keepsLocks =
         location === settings.location && endpoint === settings.endpoint && lockMs > 0
       const lockedUntilMs = keepsLocks ? former.state.lockedUntilMs : 0
-      // The index of tiers lacks what was written while there was no overflow.
+      // The tier index does not cover data that was written while there was no overflow vault.
       const isNewOverflow = settings.isOverflow && !former.settings.isOverflow
       const datedPolicies = isNewOverflow ? [] : former.state.datedPolicies
       save(view, name, {
@@ -98,7 +104,7 @@ const putVault = defineCommand({
       })
       return {}
     }
-    // The cluster from which the vault is taken over may use these objects again.
+    // The cluster that the vault is being taken over from may be using the retired objects again.
     if (former !== undefined) forgetRetired(view, former)
     const fresh = { state: state ?? emptyVaultState(), firstRetired: 0, nextRetired: 0 }
     save(view, name, { ...former, id, name, settings, writer, turn, ...fresh })
@@ -130,7 +136,10 @@ const removeVault = defineCommand({
   },
 })
 
-/** Begins a turn. From now on, the commands of earlier turns are refused, also those that are still on their way. */
+/**
+ * Starts a new writer turn and returns its fencing token. Commands from earlier turns are rejected
+ * from now on, even if they are already in flight.
+ */
 const claimVault = defineCommand({
   type: 'claimVault',
   tag: 222,
@@ -162,7 +171,10 @@ const noteVault = defineCommand({
   },
 })
 
-/** Adds to the month of the command. Any member may send it, so it has no turn. */
+/**
+ * Adds to a vault's traffic counters for the current month. Any member may send this command, so it
+ * has no fencing token.
+ */
 const countVaultTraffic = defineCommand({
   type: 'countVaultTraffic',
   tag: 229,
@@ -176,8 +188,10 @@ const countVaultTraffic = defineCommand({
 })
 
 /**
- * Releases the holders of contents that the writer has read back from the vault. It skips those that got another policy
- * meanwhile, and those that were used unless the disks fill. `looked` is the number of contents that it has handled: the others need a further command.
+ * Moves objects to the cold tier by releasing their holders, once the writer has read them back
+ * from the vault. It skips objects whose policy has changed in the meantime, and recently used
+ * objects unless the disks are filling up. The result `looked` is the number of objects processed.
+ * The rest need another command.
  */
 const coolContents = contentCommand({
   type: 'coolContents',
@@ -191,7 +205,7 @@ const coolContents = contentCommand({
     const { name, settings } = vaultInTurn(draft.view, command)
     const isForRoom = command.isForRoom && settings.isOverflow
     const { checkedIndex = Number.POSITIVE_INFINITY } = command
-    // Found first, because the releases change extents too.
+    // Compute this first, because releasing holders also changes extents.
     const changed = command.fileIds.filter((fileId) =>
       hasNewerSegment(draft.view, fileId, checkedIndex),
     )
@@ -210,14 +224,19 @@ const coolContents = contentCommand({
   },
 })
 
-/** Whether a segment of a file is in an extent that has changed after a log index. */
+/**
+ * Checks whether any segment of a file is in an extent that has changed since the given log index.
+ */
 function hasNewerSegment(state: Getter, fileId: FileId, index: number): boolean {
   if (index === Number.POSITIVE_INFINITY) return false
   const segments = segmentsOf(state, fileId) ?? []
   return segments.some((segment) => (extentWith(state, segment.fileId)?.version ?? 0) > index)
 }
 
-/** Begins anew the time after which these contents become cold. */
+/**
+ * Records that these objects were used, which restarts the idle time after which they move to cold
+ * storage.
+ */
 const noteUse = contentCommand({
   type: 'noteUse',
   tag: 225,
@@ -236,12 +255,18 @@ const noteUse = contentCommand({
   },
 })
 
-/** Nobody has noted the use of contents that are older than the overflow. They count as used yesterday, in the order of their extents. */
+/**
+ * Returns an assumed last-use time for an object that predates the overflow vault, and so has no
+ * recorded use. Such objects count as used yesterday, ordered by extent number.
+ */
 function assumedUseMs({ extent = DAY_MS }: ContentRecord, nowMs: number): number {
   return Math.max(1, nowMs - (nowMs % DAY_MS) - DAY_MS + Math.min(extent, DAY_MS))
 }
 
-/** Sets or ends the fault of contents. It skips those that are no longer cold in this vault. */
+/**
+ * Sets or clears the fault on cold objects. Objects that are no longer cold in this vault are
+ * skipped.
+ */
 const noteColdFault = contentCommand({
   type: 'noteColdFault',
   tag: 240,
@@ -271,7 +296,10 @@ export const VAULT_COMMANDS = [
   noteColdFault,
 ] as const
 
-/** Returns the vault if `turn` is still its fencing token. @throws ABORTED if the turn is over */
+/**
+ * Returns the vault with this id, provided that `turn` is still its current fencing token.
+ * @throws ABORTED if the token is stale or the vault was removed
+ */
 export function vaultInTurn(
   state: Getter,
   { id, turn }: { id: string; turn: number },
@@ -281,7 +309,10 @@ export function vaultInTurn(
   throw changedMeanwhile()
 }
 
-/** Returns the lowest version of `putVault` and `noteVault` that can carry a state. Release 0.2 would drop these fields. */
+/**
+ * Returns the lowest command version of `putVault` and `noteVault` that can carry this vault state.
+ * Release 0.2 would drop the newer fields.
+ */
 function versionFor(state: VaultState | undefined): number {
   const lists = [state?.nestedVaults, state?.newest?.excludedPaths, state?.complete?.excludedPaths]
   return lists.some((list) => list?.length) ? 2 : 1

@@ -1,4 +1,7 @@
-/** The records of vaults: where they are, which member writes, and what it has done. */
+/**
+ * Vaults in the replicated state: their location, the member that writes to them, and that writer's
+ * progress.
+ */
 
 export type {
   SnapshotMark,

@@ -1,4 +1,4 @@
-/** Reads the records of vaults. */
+/** Reads and validates vault records. */
 
 import { DpsError } from '../../base/index.js'
 import * as wire from '../../wire/state/messages.js'
@@ -15,15 +15,20 @@ import {
 
 export const RETIRED = recordCodec('retired objects', wire.RetiredObjects)
 
+/** Returns the initial state of a new vault, with all fields at their defaults. */
 export function emptyVaultState(): VaultState {
   return decodeState(wire.VaultState, new Uint8Array(0))
 }
 
+/** Returns the state key of one batch of a vault's retired objects. */
 export function retiredKey(vaultId: string, number: number): KeyText {
   return keyOf(PREFIX.retiredObjects, vaultId, number)
 }
 
-/** @throws NOT_FOUND if there is no such vault */
+/**
+ * Returns the vault with this name.
+ * @throws NOT_FOUND if there is no such vault
+ */
 export function vaultNamed(state: Getter, name: string): VaultRecord {
   const found = listVaults(state).find((each) => each.name === name)
   if (found !== undefined) return found
@@ -32,19 +37,28 @@ export function vaultNamed(state: Getter, name: string): VaultRecord {
   })
 }
 
-/** False for a vault in a folder, which only its writer can reach. */
+/**
+ * Checks whether a vault is in an S3 bucket. Otherwise it is a local folder, which only its writer
+ * can reach.
+ */
 export function isInS3({ location }: { location: string }): boolean {
   return location.startsWith('s3://')
 }
 
-/** The names of the vaults that are folders on the machine of a node. The cluster loses them with that node. */
+/**
+ * Returns the names of the vaults that are local folders on a node's machine. If that node is lost,
+ * the cluster loses these vaults too.
+ */
 export function folderVaultsOf(state: Getter, peerId: string): string[] {
   return listVaults(state)
     .filter((vault) => vault.writer === peerId && !isInS3(vault.settings))
     .map(({ name }) => name)
 }
 
-/** The names of the objects that wait for their deletion, in the batches in which they were retired. The oldest is first. */
+/**
+ * Returns the names of a vault's objects that are awaiting deletion, grouped into the batches in
+ * which they were retired, oldest first.
+ */
 export function retiredObjects(
   state: Getter,
   vaultId: string,
@@ -57,7 +71,11 @@ export function retiredObjects(
   )
 }
 
-/** @throws FAILED_PRECONDITION if the settings make the vault the overflow, and it can't be that */
+/**
+ * Checks that a vault configured as the overflow vault is eligible. Does nothing for other vaults.
+ * @throws FAILED_PRECONDITION if there already is another overflow vault, or if this one does not
+ *   cover all folders
+ */
 export function checkOverflow(state: Getter, vault: Pick<VaultRecord, 'name' | 'settings'>): void {
   if (!vault.settings.isOverflow) return
   const { name = vault.name } = overflowVaultOf(state) ?? {}
@@ -73,7 +91,11 @@ export function checkOverflow(state: Getter, vault: Pick<VaultRecord, 'name' | '
   })
 }
 
-/** @throws FAILED_PRECONDITION if the vault is only for some folders. A restore would not find the cold files of others */
+/**
+ * Checks that a vault may store cold files. It must cover all folders, because a restore would not
+ * find cold files outside its folders.
+ * @throws FAILED_PRECONDITION if the vault covers only some folders
+ */
 export function checkTakesColdFiles({
   name,
   settings,
@@ -86,7 +108,8 @@ export function checkTakesColdFiles({
 }
 
 /**
- * Checks a vault that has cold files or is about to get some. A restore would skip those in an excluded folder.
+ * Checks that a vault that has cold files, or is about to get some, excludes no folders. A restore
+ * would skip cold files in an excluded folder.
  *
  * @throws FAILED_PRECONDITION if the vault excludes folders
  */

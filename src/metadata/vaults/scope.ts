@@ -1,15 +1,21 @@
-/** Which folders a vault backs up. Pure. */
+/** Determines which folders a vault backs up. Pure. */
 import { isInVaultScope, type VaultScope } from '../../base/index.js'
 
-/** The feature level from which the state and the snapshots may record excluded folders and nested vaults. */
+/**
+ * The minimum feature level at which the state and vault snapshots may record excluded folders and
+ * nested vaults.
+ */
 export const EXCLUSIONS_LEVEL = 2
 
-/** Whether excluding `folder` would make a difference, and leave each of the scope's `paths` in the backup. */
+/**
+ * Checks whether `folder` can be excluded from a backup: it is currently included, and it is not
+ * itself one of the scope's `paths`.
+ */
 export function canExclude(scope: VaultScope, folder: string): boolean {
   return isInVaultScope(scope, folder) && !scope.paths.includes(folder)
 }
 
-/** Whether the scope includes every file of the drive. */
+/** Checks whether a vault's scope includes every file on the drive. */
 export function coversAllFiles({ paths, excludedPaths = [] }: VaultScope): boolean {
   return paths.includes('/') && excludedPaths.length === 0
 }

@@ -1,4 +1,4 @@
-/** Runs on the leader: gives files the policy of their folder after it has changed. */
+/** Runs on the leader: applies a folder's policy to its files after the policy has changed. */
 
 import type { AbortOptions, PacedWorker } from '../../base/index.js'
 import { PREFIX } from '../machine/index.js'
@@ -11,9 +11,13 @@ import {
 } from '../namespace/index.js'
 import { type LeaderWorkerComponents, leaderWorker } from './leader-worker.js'
 
-/** Half of the time stays free for other commands. */
+/** Fraction of the time that this worker may run, which leaves the rest for other commands. */
 const SHARE = 0.5
 
+/**
+ * Creates the leader's worker that propagates a changed folder policy to the files and subfolders
+ * that inherit it.
+ */
 export function folderPolicyWorker(components: LeaderWorkerComponents): PacedWorker {
   return leaderWorker(components, (signal) => look({ signal }), {
     name: 'folder-policies',

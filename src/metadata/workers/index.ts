@@ -1,4 +1,4 @@
-/** Background work of the leader on the state: expiry, pruning, inherited policies. */
+/** The leader's background maintenance of the state: expiry, pruning and policy inheritance. */
 export { folderPolicyWorker } from './folder-policy-worker.js'
 export { namespaceJanitor } from './janitor.js'
 export type { LeaderWorkerComponents } from './leader-worker.js'

@@ -1,6 +1,7 @@
 /**
- * Runs on the leader: removes expired entries, deletes the entries of removed directories, closes expired
- * transactions, deletes locks of former nodes, and drops old past versions.
+ * Runs on the leader: removes expired entries, deletes the entries of removed directories, closes
+ * expired transactions, releases the locks of former nodes, and drops earlier versions that have
+ * expired.
  */
 
 import { CLOCK_TOLERANCE_MS, confirmedNow } from '../../base/index.js'
@@ -20,17 +21,28 @@ import {
 import { type LeaderWorkerComponents, leaderWorker } from './leader-worker.js'
 import { VersionExpiry, type VersionExpiryComponents } from './version-expiry.js'
 
-/** Time between two searches for expired transactions. */
+/** Interval between scans for expired transactions and versions. */
 const INTERVAL_MS = 60_000
-/** Number of directories to prune before searching for more. */
+/** Number of removed directories to prune before scanning for more. */
 const DIRECTORIES_AT_ONCE = 64
-/** Deleting a large folder takes long, so half of the time stays free for other commands. */
+/**
+ * Fraction of the time that pruning may run. Deleting a large folder takes a long time, so the rest
+ * is left for other commands.
+ */
 const PRUNE_SHARE = 0.5
 
-/** @returns the workers by their tasks. `pruning.settled()` resolves when a leader has no directory left to prune. */
+/**
+ * Creates the leader's workers that clean up the namespace.
+ *
+ * @returns the workers, keyed by task. `pruning.settled()` resolves when the leader has no
+ *   directory left to prune
+ */
 export function namespaceJanitor(components: LeaderWorkerComponents & VersionExpiryComponents) {
   const versionExpiry = new VersionExpiry(components)
-  /** When the expiries were set that are younger than an unconfirmed jump of the clock, by their keys. */
+  /**
+   * The time at which each expiry was set, by key. Only expiries that were set after an unconfirmed
+   * clock jump are tracked.
+   */
   const expirySetMs = new Map<KeyText, number>()
   return {
     pruning: leaderWorker(components, (signal) => prune({ signal }), {
@@ -95,7 +107,7 @@ export function namespaceJanitor(components: LeaderWorkerComponents & VersionExp
     }
     for (const key of keys.filter(isExpiryKey)) {
       if (state.get(key) === undefined) expirySetMs.delete(key)
-      // An expiry that is over already was only moved.
+      // An expiry that is already in the past was only moved, not newly set.
       else if (readExpiryKey(bytesOfKey(key)).expiresAtMs > nowMs - CLOCK_TOLERANCE_MS)
         expirySetMs.set(key, nowMs)
     }
@@ -110,7 +122,7 @@ export function namespaceJanitor(components: LeaderWorkerComponents & VersionExp
     const due = await expiredEntries(view, { nowMs, isDue, limit: EXPIRED_MAX, ...options })
     const { entries, nextMs } = due
     if (entries.length > 0) await metadata.execute({ type: 'expire', entries }, options)
-    // The clock may be corrected meanwhile.
+    // Wait at most `INTERVAL_MS`, because the clock may be corrected in the meantime.
     return nextMs === undefined ? undefined : Math.min(INTERVAL_MS, nextMs - nowMs)
   }
 

@@ -9,20 +9,24 @@ export interface LeaderWorkerComponents extends WorkerComponents {
 }
 
 export interface LeaderWorkerInit extends Omit<PacedWorkerInit, 'onError'> {
-  /** Completes "could not …" in the log: `close expired transactions`. */
+  /**
+   * Description of the task that completes the log message "could not …", for example
+   * `close expired transactions`.
+   */
   task: string
-  /** Prefixes of keys. A command that changes such a key wakes the worker. */
+  /** Key prefixes to watch. A command that changes a matching key wakes the worker. */
   wakeOn?: readonly KeyText[]
   /**
-   * Milliseconds before the first step, and after one that failed or named no time. Without it, the worker takes a step
-   * whenever the leader may have changed.
+   * Delay, in milliseconds, before the first step and after a step that failed or returned no
+   * delay. If it is omitted, the worker runs a step whenever the leader may have changed.
    */
   everyMs?: number
 }
 
 /**
- * A worker that takes steps only while this node is the leader. The next leader continues, so a step must be harmless if
- * it runs twice. With `slowsWhenIdle`, each applied command counts as a change.
+ * Creates a worker that runs its steps only while this node is the leader. The next leader
+ * continues the work, so each step must be safe to run twice. With `slowsWhenIdle`, every applied
+ * command counts as activity.
  */
 export function leaderWorker(
   components: LeaderWorkerComponents,

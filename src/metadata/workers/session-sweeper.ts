@@ -1,13 +1,17 @@
-/** Runs on the leader: expires unused sessions. */
+/** Runs on the leader: expires idle client sessions. */
 
 import { type AbortOptions, confirmedNow, type PacedWorker } from '../../base/index.js'
 import { PREFIX, rangeOf, readU64, SESSION_TTL_MS, SESSIONS } from '../machine/index.js'
 import { type LeaderWorkerComponents, leaderWorker } from './leader-worker.js'
 
 const INTERVAL_MS = SESSION_TTL_MS / 12
-/** The number of sessions in one command. */
+/** Maximum number of sessions that one command expires. */
 const BATCH = 64
 
+/**
+ * Creates the leader's worker that periodically deletes client sessions that have been idle for
+ * longer than `SESSION_TTL_MS`.
+ */
 export function sessionSweeper(components: LeaderWorkerComponents): PacedWorker {
   return leaderWorker(components, (signal) => sweep({ signal }), {
     name: 'session-expiry',
@@ -31,7 +35,10 @@ export function sessionSweeper(components: LeaderWorkerComponents): PacedWorker 
     return INTERVAL_MS
   }
 
-  /** Finds candidates by this node's clock. The command checks them again by the state's time. */
+  /**
+   * Yields the ids of the sessions that have expired according to this node's clock. The command
+   * checks them again against the state's time.
+   */
   async function* idleSessions(options: AbortOptions): AsyncGenerator<number, void, undefined> {
     const view = await components.metadata.read({ stale: true })
     const { clock } = components

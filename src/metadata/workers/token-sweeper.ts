@@ -1,4 +1,7 @@
-/** Runs on the leader: removes tokens and links that expired long ago, and the questions and answers that have expired. */
+/**
+ * Runs on the leader: deletes tokens and links that expired long ago, and expired confirmation
+ * prompts for mass changes along with their answers.
+ */
 
 import { confirmedNow, type PacedWorker } from '../../base/index.js'
 import {
@@ -11,9 +14,16 @@ import {
 import { type LeaderWorkerComponents, leaderWorker } from './leader-worker.js'
 
 const INTERVAL_MS = 60 * 60_000
-/** For so long, lists show that a token has expired, and a link can be extended. */
+/**
+ * How long an expired token is kept. During this time, listings show it as expired, and a link can
+ * still be extended.
+ */
 const KEPT_MS = 30 * 24 * 60 * 60_000
 
+/**
+ * Creates the leader's worker that, once an hour, deletes long-expired tokens and expired
+ * confirmation prompts.
+ */
 export function tokenSweeper(components: LeaderWorkerComponents): PacedWorker {
   return leaderWorker(components, (signal) => sweep({ signal }), {
     name: 'token-expiry',
@@ -35,7 +45,10 @@ export function tokenSweeper(components: LeaderWorkerComponents): PacedWorker {
   }
 }
 
-/** The ids of the tokens that expired before this time. A token that was created with another one needs it to work. */
+/**
+ * Returns the ids of the tokens that expired before `beforeMs` and can be deleted. A token is kept
+ * as long as a token that was derived from it is kept, because that token needs it to work.
+ */
 export function unneededTokens(tokens: readonly AccessToken[], beforeMs: number): string[] {
   const byId = new Map(tokens.map((token) => [token.id, token]))
   const hasExpired = ({ expiresAtMs }: AccessToken) => expiresAtMs !== 0 && expiresAtMs < beforeMs

@@ -1,9 +1,10 @@
 /**
- * Drops expired past versions, the oldest first. Versions whose content a kept block needs stay longer. Under a quota they
- * leave the trash all the same, so that they take none of its room.
+ * Drops earlier versions that have expired, oldest first. A version is kept longer if a retained
+ * history block needs its content. Under a quota, it is still removed from the trash, so that it
+ * doesn't count against the quota.
  *
- * Millions of old versions may have to stay, for example in a bucket with versioning. So a step passes over only some of
- * them, and the next one continues there.
+ * Millions of old versions may have to be kept, for example in a bucket with versioning. Each step
+ * therefore scans past only a limited number of them, and the next step resumes from there.
  */
 
 import { confirmedNow, type Table } from '../../base/index.js'
@@ -18,37 +19,51 @@ import {
 import { isRetained, retainedBlocks } from '../seals/index.js'
 import type { LeaderWorkerComponents } from './leader-worker.js'
 
-/** Number of past versions that one command drops. */
+/** Maximum number of earlier versions that one command drops. */
 const DROPPED_AT_ONCE = 256
-/** A step ends after it has passed over so many versions that stay. At one step a minute, a million take three hours. */
+/**
+ * Number of retained versions that one step scans past before it stops. At one step per minute,
+ * scanning a million takes about three hours.
+ */
 export const PASSED_AT_ONCE = 5_000
 const KEY = 'version-expiry'
 
 export interface VersionExpiryComponents
   extends Pick<LeaderWorkerComponents, 'metadata' | 'clock'> {
-  /** Keeps the progress of a round over restarts. */
+  /** Table in which the progress of a scan is saved, so that it survives a restart. */
   table?: Pick<Table, 'get' | 'put'>
 }
 
+/** Incrementally scans the earlier versions of files, and drops those that have expired. */
 export class VersionExpiry {
   readonly #components: VersionExpiryComponents
-  /** The number of the version with which the next step begins. 0 between two rounds. Undefined until it was read. */
+  /**
+   * Number of the version at which the next step starts. It is 0 between scans, and undefined until
+   * it has been loaded.
+   */
   #from: number | undefined
-  /** The applied index at which the latest round began, and the earliest time at which a version that it kept expires. */
+  /**
+   * The applied index at which the latest scan started, and the earliest time at which a version
+   * that it kept expires.
+   */
   #round = { index: -1, dueMs: 0 }
 
   constructor(components: VersionExpiryComponents) {
     this.#components = components
   }
 
-  /** @returns true if more versions can be dropped at once */
+  /**
+   * Scans the next batch of earlier versions and drops the expired ones.
+   *
+   * @returns true if there are more versions to drop right away
+   */
   async step(options: { signal: AbortSignal }): Promise<boolean> {
     const { metadata, clock, table } = this.#components
     this.#from ??= Number(/^\d{1,15}$/.exec(`${Buffer.from((await table?.get(KEY)) ?? '')}`) ?? 0)
     const from = this.#from
     const view = await metadata.read({ stale: true })
     const nowMs = clock.now()
-    // An idle node reads nothing, so its disks can sleep.
+    // Skip the scan on an idle node, so that its disks can spin down.
     if (from === 0 && view.appliedIndex === this.#round.index && nowMs < this.#round.dueMs)
       return false
     const round = from === 0 ? { index: view.appliedIndex, dueMs: Infinity } : this.#round
@@ -60,7 +75,7 @@ export class VersionExpiry {
       const keepsHistory = waiting === onlySealed
       const command = { type: 'dropVersions' as const, versions, expiredOnly: true, keepsHistory }
       const { dropped } = await metadata.execute(command, options)
-      // A command with large files ends early.
+      // A command that drops large files may stop before it has dropped them all.
       isLeft ||= dropped > 0 && dropped < versions.length
     }
     const blocks = retainedBlocks(view)

@@ -1,9 +1,9 @@
-/** Encodes answers and notices for the kernel. Pure. */
+/** Pure functions that encode FUSE replies and notices for the kernel. */
 import type { LockRequest } from './request.js'
 
-/** The attributes of an inode as the kernel shows them. */
+/** The attributes of an inode, as `stat` reports them. */
 export interface InodeAttributes {
-  /** The number that `ls -i` shows. */
+  /** The inode number, as shown by `ls -i`. */
   ino: number
   size: number
   mode: number
@@ -19,7 +19,10 @@ const SECOND_NS = 1_000_000_000n
 const ATTRIBUTE_BYTES = 88
 const BLOCK_BYTES = 4096
 
-/** The head of an answer, and of a notice (`id` 0, with the code of the notice as `error`). */
+/**
+ * Encodes the header of a reply (`fuse_out_header`). A notice uses the same header, with `id` 0 and
+ * its notification code in `error`.
+ */
 export function encodeHead(
   { id, isResent }: { id: number; isResent: boolean },
   error: number,
@@ -33,7 +36,7 @@ export function encodeHead(
   return head
 }
 
-/** The answer to `getattr` and `setattr`. The kernel keeps it for `ttlMs`. */
+/** Encodes the reply to `getattr` and `setattr`. The kernel caches the attributes for `ttlMs`. */
 export function encodeAttributes(attributes: InodeAttributes, ttlMs: number): Buffer {
   const bytes = Buffer.alloc(16 + ATTRIBUTE_BYTES)
   writeTtl(bytes, ttlMs, 0, 8)
@@ -42,7 +45,10 @@ export function encodeAttributes(attributes: InodeAttributes, ttlMs: number): Bu
 }
 
 export interface EntryAnswer {
-  /** 0: the name doesn't exist, and the kernel remembers that. */
+  /**
+   * The FUSE node ID. 0 means that the name doesn't exist, which the kernel caches as a negative
+   * entry.
+   */
   node: number
   attributes: InodeAttributes | undefined
   ttlMs: number
@@ -50,7 +56,7 @@ export interface EntryAnswer {
 
 const ENTRY_BYTES = 40 + ATTRIBUTE_BYTES
 
-/** The answer to `lookup` and to everything that creates an entry. */
+/** Encodes the reply to `lookup` and to all operations that create an entry. */
 export function encodeEntry(entry: EntryAnswer): Buffer {
   const bytes = Buffer.alloc(ENTRY_BYTES)
   writeEntry(bytes, 0, entry)
@@ -87,7 +93,7 @@ function writeTime(bytes: Buffer, timeNs: bigint, secondsAt: number, nanoseconds
   writeU32(bytes, nanoseconds < 0 ? nanoseconds + 1e9 : nanoseconds, nanosecondsAt)
 }
 
-/** The answer to `open` and `opendir`. */
+/** Encodes the reply to `open` and `opendir`. */
 export function encodeOpened(handle: number, flags = 0): Buffer {
   const bytes = Buffer.alloc(16)
   writeU64(bytes, handle, 0)
@@ -95,6 +101,7 @@ export function encodeOpened(handle: number, flags = 0): Buffer {
   return bytes
 }
 
+/** Encodes the reply to `write` and `copy_file_range`, which is the number of bytes written. */
 export function encodeWritten(count: number): Buffer {
   const bytes = Buffer.alloc(8)
   writeU32(bytes, count, 0)
@@ -105,13 +112,13 @@ export interface DirentFields {
   name: string
   ino: number
   mode: number
-  /** The kernel continues a listing behind this entry with this number. */
+  /** The offset that the kernel sends to continue the listing after this entry. */
   offset: number
 }
 
 /**
- * One entry of a listing; with `plus`, together with the answer to its `lookup`. Returns undefined if it
- * needs more than `room` bytes.
+ * Encodes one directory entry. If `plus` is given, includes the entry's lookup result, as
+ * `readdirplus` requires. Returns undefined if the entry needs more than `room` bytes.
  */
 export function encodeDirent(
   { name, ino, mode, offset }: DirentFields,
@@ -122,7 +129,7 @@ export function encodeDirent(
   const at = plus === undefined ? 0 : ENTRY_BYTES
   const length = at + ((24 + nameBytes + 7) & ~7)
   if (length > room) return undefined
-  // From Node's pool, because a buffer of its own for each entry is slow.
+  // Allocate from Node's buffer pool, because a separate allocation for each entry is slow.
   const bytes = Buffer.allocUnsafe(length).fill(0)
   if (plus !== undefined) writeEntry(bytes, 0, plus)
   writeU64(bytes, ino, at)
@@ -140,6 +147,7 @@ export interface FileSystemSpace {
   nameBytesMax: number
 }
 
+/** Encodes the reply to `statfs`. Sizes are rounded down to 4 KiB blocks. */
 export function encodeSpace({
   totalBytes,
   freeBytes,
@@ -164,29 +172,33 @@ export interface InitAnswer {
   maxWriteBytes: number
 }
 
+/** Encodes the reply to `init`, with the negotiated protocol version, features and limits. */
 export function encodeInit({ minor, maxReadahead, features, maxWriteBytes }: InitAnswer): Buffer {
   const bytes = Buffer.alloc(64)
   writeU32(bytes, 7, 0)
   writeU32(bytes, minor, 4)
   writeU32(bytes, maxReadahead, 8)
   writeU32(bytes, Number(features & 0xffff_ffffn), 12)
-  // The kernel sends at most this many readahead requests at once, and slows writers down above the second number.
+  // `max_background` limits concurrent readahead requests, and the kernel throttles writers above
+  // `congestion_threshold`.
   bytes.writeUInt16LE(64, 16)
   bytes.writeUInt16LE(48, 18)
   writeU32(bytes, maxWriteBytes, 20)
-  // Times are exact to the nanosecond.
+  // Timestamps have nanosecond granularity.
   writeU32(bytes, 1, 24)
   bytes.writeUInt16LE(maxWriteBytes / BLOCK_BYTES, 28)
   writeU32(bytes, Number(features >> 32n), 32)
   return bytes
 }
 
-/** The answer to `getlk`: a lock in the way, or undefined if the range is free. */
+/**
+ * Encodes the reply to `getlk`. Pass the conflicting lock, or undefined if the range is not locked.
+ */
 export function encodeLock(lock: LockRequest | undefined): Buffer {
   const bytes = Buffer.alloc(24)
   if (lock !== undefined) {
     writeU64(bytes, lock.start, 0)
-    // The largest offset means the end of the file, and is no exact number.
+    // The largest offset means "end of file", and a JavaScript number can't represent it exactly.
     if (lock.end >= 2 ** 63) bytes.writeBigUInt64LE(2n ** 63n - 1n, 8)
     else writeU64(bytes, lock.end, 8)
   }
@@ -197,26 +209,33 @@ export function encodeLock(lock: LockRequest | undefined): Buffer {
 
 const LOCK_TYPES = ['read', 'write', 'unlock']
 
-/** The answer to `lseek`. */
+/** Encodes the reply to `lseek`. */
 export function encodeOffset(offset: number): Buffer {
   const bytes = Buffer.alloc(8)
   writeU64(bytes, offset, 0)
   return bytes
 }
 
+/** Encodes the reply to a `getxattr` or `listxattr` request that only asks for the size. */
 export function encodeSize(size: number): Buffer {
   return encodeWritten(size)
 }
 
-/** A message to the kernel that is no answer. */
+/** An unsolicited notification from the server to the kernel. */
 export type KernelNotice =
-  /** The kernel forgets attributes and, unless `onlyAttributes`, the cached bytes of a file. */
+  /**
+   * Invalidates an inode's cached attributes and, unless `onlyAttributes` is set, its cached data.
+   */
   | { kind: 'inode'; node: number; onlyAttributes: boolean }
-  /** The kernel asks for the name again before it uses it; without `expireOnly` it forgets the name. */
+  /**
+   * Invalidates a cached name. With `expireOnly`, the kernel revalidates the name on its next use
+   * instead of dropping it.
+   */
   | { kind: 'entry'; parent: number; name: string; expireOnly: boolean }
-  /** The kernel sends all requests again that were read but not answered. */
+  /** Asks the kernel to resend all requests that were read but have had no reply. */
   | { kind: 'resend' }
 
+/** Encodes a notice, including its header, for writing to `/dev/fuse`. */
 export function encodeNotice(notice: KernelNotice): Buffer {
   const [code, body] = noticeBody(notice)
   return Buffer.concat([encodeHead({ id: 0, isResent: false }, code, body.length), body])
@@ -227,7 +246,8 @@ function noticeBody(notice: KernelNotice): [code: number, body: Buffer] {
   if (notice.kind === 'inode') {
     const body = Buffer.alloc(24)
     writeU64(body, notice.node, 0)
-    // A negative offset: only the attributes. Length 0: to the end of the file.
+    // A negative offset invalidates only the attributes. A length of 0 extends to the end of the
+    // file.
     if (notice.onlyAttributes) body.writeBigInt64LE(-1n, 8)
     return [2, body]
   }
@@ -244,13 +264,16 @@ function writeTtl(bytes: Buffer, ttlMs: number, secondsAt: number, nanosecondsAt
   writeU32(bytes, (ttlMs % 1000) * 1_000_000, nanosecondsAt)
 }
 
-/** A negative value is written as its two's complement. */
+/** Writes a 64-bit little-endian integer. Negative values are written in two's complement. */
 function writeU64(bytes: Buffer, value: number, at: number): void {
   writeU32(bytes, value, at)
   writeU32(bytes, Math.floor(value / 0x1_0000_0000), at + 4)
 }
 
-/** Writes the lowest 32 bits. Faster than the method of Buffer, which checks its arguments. */
+/**
+ * Writes the low 32 bits of `value` in little-endian order. Faster than `Buffer.writeUInt32LE`,
+ * which validates its arguments.
+ */
 function writeU32(bytes: Buffer, value: number, at: number): void {
   bytes[at] = value
   bytes[at + 1] = value >>> 8

@@ -1,6 +1,6 @@
-/** Numbers of the kernel's FUSE protocol (`include/uapi/linux/fuse.h`). */
+/** Constants of the kernel's FUSE protocol (`include/uapi/linux/fuse.h`). */
 
-/** Operations by their numbers. Operations that are missing here are answered with ENOSYS. */
+/** Maps FUSE opcodes to operation names. Requests with any other opcode fail with ENOSYS. */
 export const OPERATIONS: Readonly<Record<number, string>> = {
   1: 'lookup',
   2: 'forget',
@@ -44,7 +44,7 @@ export const OPERATIONS: Readonly<Record<number, string>> = {
   47: 'copyFileRange',
 }
 
-/** Features that the kernel offers and the server accepts, by the numbers of their bits. */
+/** Bit positions of the FUSE features that the server enables if the kernel offers them. */
 export const FEATURES = {
   asyncRead: 0,
   posixLocks: 1,
@@ -62,24 +62,27 @@ export const FEATURES = {
   resend: 39,
 } as const
 
-/** The server speaks version 7 of the protocol, with this minor version. The kernel adapts to an older one. */
+/**
+ * The minor version of FUSE protocol 7 that the server implements. A newer kernel falls back to
+ * this version.
+ */
 export const MINOR = 41
 
-/** The root folder of each mount. */
+/** The FUSE node ID of a mount's root folder. */
 export const ROOT_NODE = 1
 
-/** Bits of the answer to `open`. */
+/** Flags in the reply to `open` (`FOPEN_*`). */
 export const OPEN = { directIo: 1, keepCache: 2, nonSeekable: 4 } as const
 
-/** Type bits of a file mode, as in `stat.h`. */
+/** The file type bits of a mode, as defined in `stat.h`. */
 export const FILE_TYPE = { mask: 0o170000, directory: 0o040000, file: 0o100000, symlink: 0o120000 }
 
-/** Bits of a mode. */
+/** The set-user-ID bit of a mode (`S_ISUID`). */
 export const SET_USER = 0o4000
 export const SET_GROUP = 0o2000
 export const GROUP_EXECUTE = 0o010
 
-/** The flags with which programs open files, as in `fcntl.h`. */
+/** The flags that programs pass to `open`, as defined in `fcntl.h`. */
 export const OPEN_FLAG = {
   accessMode: 0o3,
   writeOnly: 0o1,
@@ -89,7 +92,10 @@ export const OPEN_FLAG = {
   append: 0o2000,
 } as const
 
-/** Error numbers of Linux. `os.constants.errno` has those of the system that runs the tests. */
+/**
+ * Linux errno values. They are listed here because `os.constants.errno` depends on the system that
+ * runs the tests.
+ */
 export const ERRNO = {
   EPERM: 1,
   ENOENT: 2,

@@ -1,26 +1,30 @@
-/** Decodes what the kernel sends: one request for each read of `/dev/fuse`. Pure. */
+/**
+ * Pure functions that decode FUSE requests. Each read of `/dev/fuse` returns exactly one request.
+ */
 import { FILE_TYPE, OPEN_FLAG, OPERATIONS } from './numbers.js'
 
-/** Fields that all requests have. */
+/** The header fields that all requests share. */
 export interface RequestHead {
-  /** Numbers rise by 2. An answer repeats the number. */
+  /** The request's unique ID, which the reply must echo. IDs increase in steps of 2. */
   id: number
-  /** The kernel sends this request again, because the server that took it has ended. */
+  /**
+   * Whether the kernel is resending this request because the server that first read it has exited.
+   */
   isResent: boolean
-  /** The inode that the request is about. */
+  /** The FUSE node ID of the inode that the request applies to. */
   node: number
   uid: number
   gid: number
   pid: number
 }
 
-/** Only the fields that change are defined. */
+/** The attributes that a `setattr` request changes. Fields that don't change are absent. */
 export interface AttributeChange {
   mode?: number
   uid?: number
   gid?: number
   size?: number
-  /** Undefined in the answer of `now`. */
+  /** The new modification time in nanoseconds since the epoch, or `'now'` for the current time. */
   mtimeNs?: bigint | 'now'
   atimeNs?: bigint | 'now'
   dropsPrivileges?: boolean
@@ -28,14 +32,14 @@ export interface AttributeChange {
 
 export interface LockRequest {
   handle: number
-  /** Names the program that locks. All 64 bits count. */
+  /** Identifies the lock's owner. All 64 bits are significant. */
   owner: bigint
-  /** Offset of the first and the last byte. */
+  /** Offset of the first locked byte. `end` is the offset of the last one (inclusive). */
   start: number
   end: number
   type: 'read' | 'write' | 'unlock'
   pid: number
-  /** A lock of the whole file by `flock`. Such locks don't conflict with ranges. */
+  /** Whether this is a whole-file `flock` lock. Such locks don't conflict with byte-range locks. */
   isFlock: boolean
 }
 
@@ -49,17 +53,23 @@ export type Operation =
   | { operation: 'mknod' | 'mkdir'; name: string; mode: number }
   | { operation: 'rename'; from: string; toNode: number; to: string; flags: number }
   | { operation: 'link'; name: string; target: number }
-  /** `dropsPrivileges`: the change must also clear the set-user-id and set-group-id bits of the mode. */
+  /**
+   * If `dropsPrivileges` is set, the operation must also clear the file's set-user-ID and
+   * set-group-ID bits.
+   */
   | { operation: 'open'; flags: number; dropsPrivileges: boolean }
   | { operation: 'create'; name: string; flags: number; mode: number }
   | { operation: 'read' | 'readdir' | 'readdirplus'; handle: number; offset: number; size: number }
-  /** `data` is only valid until the handler returns. */
+  /** A write request. Its `data` is only valid until the handler returns. */
   | {
       operation: 'write'
       handle: number
       offset: number
       data: Buffer
-      /** The data belongs at the end of the file. The kernel may know an older end than `offset` says. */
+      /**
+       * Whether the data must be appended. `offset` may then be stale, because it is based on the
+       * file size that the kernel has cached.
+       */
       appends: boolean
       dropsPrivileges: boolean
     }
@@ -83,15 +93,22 @@ export type Operation =
       toOffset: number
       length: number
     }
-  /** An operation that this server doesn't know, or a name that isn't UTF-8. */
+  /**
+   * A request that the server can't handle: its opcode is unknown, or it contains a name that is
+   * not valid UTF-8.
+   */
   | { operation: 'unknown' | 'misnamed' }
 
 export type FuseRequest = RequestHead & Operation
 
 const HEAD_BYTES = 40
-/** Set in the number of a request that the kernel sends again. */
+/** The bit that the kernel sets in the upper half of a request's ID when it resends the request. */
 const RESENT_BIT = 0x8000_0000
 
+/**
+ * Decodes one request that was read from `/dev/fuse`. The data of a `write` is a view into `bytes`,
+ * not a copy.
+ */
 export function decodeRequest(bytes: Buffer): FuseRequest {
   const high = bytes.readUInt32LE(12)
   const head = {
@@ -110,10 +127,10 @@ export function decodeRequest(bytes: Buffer): FuseRequest {
   return Object.assign(head, body.isMisnamed ? { operation: 'misnamed' as const } : operation)
 }
 
-/** The part of a request behind its head. */
+/** Reads the fields of a request that follow its header. */
 class Body {
   readonly bytes: Buffer
-  /** Whether a name wasn't UTF-8. The cluster has only names that are. */
+  /** Whether any name was invalid UTF-8. The cluster only supports UTF-8 names. */
   isMisnamed = false
 
   constructor(bytes: Buffer) {
@@ -132,7 +149,7 @@ class Body {
     return this.bytes.readBigUInt64LE(at)
   }
 
-  /** Returns the text that ends with a zero byte, and the offset behind that byte. */
+  /** Reads a NUL-terminated string. Returns the string and the offset after its terminator. */
   text(at: number): [text: string, end: number] {
     const end = this.bytes.indexOf(0, at)
     const text = this.bytes.toString('utf8', at, end)
@@ -151,7 +168,7 @@ function u64(bytes: Buffer, at: number): number {
   return bytes.readUInt32LE(at + 4) * 0x1_0000_0000 + bytes.readUInt32LE(at)
 }
 
-// Each decoder serves the operations under whose names it is listed.
+// The following decoders are each shared by several operations. See `DECODERS`.
 const named = (body: Body, operation: 'lookup' | 'unlink' | 'rmdir'): Operation => ({
   operation,
   name: body.name(0),
@@ -243,7 +260,7 @@ const DECODERS: Readonly<Record<string, Decoder>> = {
     handle: body.u64(0),
     offset: body.u64(8),
     data: body.bytes.subarray(40, 40 + body.u32(16)),
-    // Pages of a file that is mapped into memory have their own places.
+    // Writeback of memory-mapped pages uses explicit offsets, even in append mode.
     appends: (body.u32(32) & OPEN_FLAG.append) !== 0 && (body.u32(20) & 1) === 0,
     dropsPrivileges: (body.u32(20) & 4) !== 0,
   }),
@@ -296,7 +313,7 @@ function decodeRename(body: Body, at: number, flags: number): Operation {
   return { operation: 'rename', toNode: body.u64(0), from, to: body.name(end), flags }
 }
 
-/** Bits that say which fields of `setattr` count. */
+/** Bits that mark which fields of a `setattr` request are valid. */
 const SET = {
   mode: 1,
   uid: 2,
@@ -321,7 +338,8 @@ function decodeSetattr(body: Body): Operation {
     ...(has(SET.gid) && { gid: body.u32(80) }),
     ...(has(SET.size) && { size: body.u64(16) }),
     ...(has(SET.atime) && { atimeNs: has(SET.atimeNow) ? 'now' : time(32, 56) }),
-    // Before `fallocate` and `copy_file_range`, the kernel asks for this by a request without any bit.
+    // Before `fallocate` and `copy_file_range`, the kernel requests this with a `setattr` that has
+    // no bits set.
     ...((has(SET.dropsPrivileges) || valid === 0) && { dropsPrivileges: true }),
     ...(has(SET.mtime) && { mtimeNs: has(SET.mtimeNow) ? 'now' : time(40, 60) }),
   }

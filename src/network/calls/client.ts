@@ -1,4 +1,23 @@
-/** The client side of calls: one long-lived stream to each peer, with many requests in flight. */
+/**
+ * The RPC client for calls between peers.
+ *
+ * The client keeps one long-lived stream to each peer and multiplexes all requests over it,
+ * matching responses to requests by call id. This avoids opening a stream and negotiating the
+ * protocol for every request. A stream is opened on first use and closed when it has been idle for
+ * a while. A relayed stream is also closed once a direct route exists and no call is in flight.
+ *
+ * The number of requests and bytes in flight is limited per peer, and additional calls wait in the
+ * client in FIFO order. The request limit is below the server's, because a server at its limit
+ * stops reading the stream and would then not see cancellations either.
+ *
+ * Invariants:
+ * - Every call settles exactly once. Its deadline includes the time spent queueing and opening the
+ *   stream.
+ * - A response to a call that has already settled is discarded.
+ * - A response to a call id that was never issued, or one that is larger than the caller allowed,
+ *   is a protocol violation and aborts the stream.
+ * - A request is sent again only if the caller has marked it as repeatable, and then only once.
+ */
 import type { Uint8ArrayList } from 'uint8arraylist'
 import { DpsError, type Part, toDpsError } from '../../base/index.js'
 import { type Log, type Metrics, newRequestId } from '../../observability/index.js'
@@ -24,29 +43,48 @@ export interface CallComponents {
 
 export interface CallClientInit {
   protocol: string
-  /** Largest body of a reply. */
+  /** Maximum size of a response body, in bytes. */
   maxBodyBytes: number
   /**
-   * Requests in flight to one peer; further ones wait in this client. It is below the server's own
-   * limit, so that a cancel never waits behind requests that the server doesn't read yet.
+   * Maximum number of requests in flight to one peer. Additional requests are queued in the client.
+   * The limit is below the server's, so that a cancellation never gets stuck behind requests that
+   * the server is not reading yet.
    * @default 128
    */
   maxInFlightPerPeer?: number
-  /** Request bodies plus expected reply bodies in flight for one peer. @default 64 MiB */
+  /**
+   * Maximum total size of the request bodies and expected response bodies in flight to one peer.
+   * @default 64 MiB
+   */
   maxInFlightBytesPerPeer?: number
-  /** Deadline of a call without a `timeoutMs` of its own. @default 30_000 */
+  /**
+   * Timeout for calls that don't set their own `timeoutMs`.
+   * @default 30_000
+   */
   timeoutMs?: number
-  /** Deadline for opening a stream, including the dial. @default 10_000 */
+  /**
+   * Timeout for opening a stream, including dialling the peer.
+   * @default 10_000
+   */
   openTimeoutMs?: number
-  /** The stream is aborted if data is waiting and nothing moves for this long. @default 30_000 */
+  /**
+   * A stream is aborted if it has pending data but makes no progress for this long.
+   * @default 30_000
+   */
   stallTimeoutMs?: number
-  /** A stream without calls is closed after this time. @default 60_000 */
+  /**
+   * A stream is closed after it has carried no calls for this long.
+   * @default 60_000
+   */
   idleTimeoutMs?: number
 }
 
 interface PeerState {
   link: PeerLink | undefined
-  /** A link through a relay that is closed as soon as no call is in flight. */
+  /**
+   * A relayed link that has been superseded by a direct route. It is closed as soon as no call is
+   * in flight.
+   */
   outdated: PeerLink | undefined
   opening: Promise<PeerLink> | undefined
   calls: Map<number, PendingPeerCall>
@@ -60,18 +98,19 @@ interface PeerState {
 class StreamLostError extends DpsError {}
 
 /**
- * Calls one protocol of other peers.
+ * Makes RPC calls to other peers using one protocol.
  *
  * A call fails with
- * - the code that the server returned;
- * - UNAVAILABLE when the peer can't be reached or the stream breaks. Whether the server acted on
- *   the request is then unknown;
- * - DEADLINE_EXCEEDED after `timeoutMs`, which includes waiting and opening the stream;
+ * - the error code that the server returned;
+ * - UNAVAILABLE if the peer is unreachable or the stream breaks. In that case, it is unknown
+ *   whether the server executed the request;
+ * - DEADLINE_EXCEEDED after `timeoutMs`, which includes the time spent queueing and opening the
+ *   stream;
  * - `signal.reason` when aborted;
- * - `PeerViolationError` when the peer broke the protocol.
+ * - `PeerViolationError` if the peer violated the protocol.
  *
- * A call is repeated only with `isRepeatable`, because only the caller knows whether a method may run
- * twice. When a call is aborted or misses its deadline, the server is told to cancel it.
+ * A call is retried only if `isRepeatable` is set, because only the caller knows whether a method
+ * is idempotent. When a call is aborted or times out, the server is told to cancel it.
  */
 export class CallClient implements Part {
   readonly serviceId: string
@@ -97,11 +136,12 @@ export class CallClient implements Part {
     this.#count = callMetrics(components.metrics, 'client', init.protocol)
   }
 
+  /** Enables calls. Streams are not opened until they are needed. */
   async start(): Promise<void> {
     this.#stopped = false
   }
 
-  /** Aborts every stream. Calls in flight fail with UNAVAILABLE. */
+  /** Stops the client and aborts all streams. Calls in flight fail with UNAVAILABLE. */
   async stop(): Promise<void> {
     this.#stopped = true
     clearInterval(this.#sweep)
@@ -114,7 +154,10 @@ export class CallClient implements Part {
     this.#peers.clear()
   }
 
-  /** Sends one request and returns its reply. For the errors see {@link CallClient}. */
+  /**
+   * Sends a request to a peer and returns its response. See {@link CallClient} for the possible
+   * errors.
+   */
   call(
     peerId: string,
     method: string,
@@ -135,12 +178,15 @@ export class CallClient implements Part {
     })
   }
 
-  /** The peers to which a stream is open. */
+  /** Returns the ids of the peers to which a stream is currently open. */
   peers(): string[] {
     return [...this.#peers].filter(([, peer]) => peer.link?.usable).map(([peerId]) => peerId)
   }
 
-  /** Bytes received from the peer on the open stream; 0 without one. */
+  /**
+   * Returns the number of bytes received on the open stream to the peer, or 0 if there is no such
+   * stream.
+   */
   receivedBytes(peerId: string): number {
     return this.#peers.get(peerId)?.link?.reader.receivedBytes ?? 0
   }
@@ -276,7 +322,11 @@ export class CallClient implements Part {
     return link
   }
 
-  /** @throws DpsError INVALID_ARGUMENT if the server broke the protocol */
+  /**
+   * Validates an incoming frame header and decides what to do with the frame's body.
+   *
+   * @throws DpsError INVALID_ARGUMENT if the server violated the protocol
+   */
   #checkHeader(peer: PeerState, header: CallHeader, bodyBytes: number): 'drop' | 'keep' | BodySink {
     if (header.kind === 'request' || header.kind === 'cancel') {
       throw new DpsError('INVALID_ARGUMENT', `a server sent a frame of kind ${header.kind}`)
@@ -285,7 +335,7 @@ export class CallClient implements Part {
       throw new DpsError('INVALID_ARGUMENT', 'a reply to an unknown call')
     }
     const call = peer.calls.get(header.callId)
-    // The call has been given up, and its reply crossed our cancel.
+    // The call was abandoned, and its response crossed with our cancellation.
     if (call === undefined) return 'drop'
     call.checkFrame(header.kind, bodyBytes)
     return (header.kind === 'reply' ? call.sink : undefined) ?? 'keep'
@@ -340,7 +390,7 @@ export class CallClient implements Part {
     peer.outdated = undefined
   }
 
-  /** First come, first served, so that small requests can't overtake a large one for ever. */
+  /** Admits queued calls in FIFO order, so that small requests can't starve a large one. */
   #admitWaiting(peer: PeerState): void {
     for (const waiting of peer.waiting) {
       if (!this.#fitsLimits(peer, waiting.bytes)) return
@@ -369,7 +419,10 @@ export class CallClient implements Part {
     return peer
   }
 
-  /** One timer serves all streams, because stalls and idle streams need no precise timing. */
+  /**
+   * Starts the timer that checks for stalled and idle streams. One timer serves all streams,
+   * because these checks don't need precise timing.
+   */
   #startSweep(): void {
     if (this.#sweep !== undefined || this.#stopped) return
     const { stallTimeoutMs, idleTimeoutMs } = this.#init

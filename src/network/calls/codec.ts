@@ -1,4 +1,4 @@
-/** Encodes and decodes the frame headers of calls, see `protos/dps/call/v1/call.proto`. */
+/** Encodes and decodes the frame headers of RPC calls. See `protos/dps/call/v1/call.proto`. */
 import { DpsError, isErrorCode, peerReasonOf } from '../../base/index.js'
 import { isRequestId, OTHER_TRACES_MAX } from '../../observability/index.js'
 import { FrameHeader } from '../../wire/call/call.js'
@@ -10,7 +10,7 @@ const CALL_KIND = {
   cancel: 6,
 } as const
 
-// Longer texts are cut, so that a peer can't fill our logs.
+// Longer texts are truncated so that a peer can't flood our logs.
 const ERROR_MESSAGE_CHARS_MAX = 1024
 const ERROR_HINT_CHARS_MAX = 512
 const METHOD_CHARS_MAX = 64
@@ -27,10 +27,12 @@ export interface RequestHeader {
   callId: number
   method: string
   timeoutMs: number
-  /** Empty when the caller gave none, or one that is not safe to log. */
+  /**
+   * The caller's request id. Empty if the caller sent none, or sent one that is not safe to log.
+   */
   requestId: string
   traceId: string
-  /** See `RequestIds`. */
+  /** The trace ids of other requests that share this call. See `RequestIds`. */
   otherTraceIds?: readonly string[] | undefined
   payload: Uint8Array
 }
@@ -46,6 +48,10 @@ const BLANK: FrameHeader = {
   payload: new Uint8Array(0),
 }
 
+/**
+ * Encodes the header of a request, response, error or cancel frame. Overlong error messages and
+ * hints are truncated.
+ */
 export function encodeCallHeader(header: CallHeader): Uint8Array {
   switch (header.kind) {
     case 'request':
@@ -83,7 +89,11 @@ export function encodeCallHeader(header: CallHeader): Uint8Array {
   }
 }
 
-/** @throws DpsError INVALID_ARGUMENT if the bytes are not a valid call header */
+/**
+ * Decodes and validates the header of a call frame.
+ *
+ * @throws DpsError INVALID_ARGUMENT if the bytes are not a valid call header
+ */
 export function decodeCallHeader(bytes: Uint8Array): CallHeader {
   let wire: FrameHeader
   try {
@@ -137,7 +147,8 @@ function remoteError({ error }: FrameHeader): DpsError {
 }
 
 /**
- * Shortens a peer's text and replaces control characters, because it may be shown in a terminal.
+ * Truncates text received from a peer and replaces its control characters, because it may be shown
+ * in a terminal.
  */
 function safeText(text: string, charsMax: number): string {
   return text.slice(0, charsMax).replace(/\p{C}/gu, ' ')

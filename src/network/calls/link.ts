@@ -1,6 +1,6 @@
 /**
- * One stream of calls, used by the client and the server. Adds call headers to frames, and detects
- * stalls.
+ * A single RPC stream, used by both the client and the server. Encodes call headers into frames and
+ * detects stalls.
  */
 import type { Stream } from '@libp2p/interface'
 import type { Uint8ArrayList } from 'uint8arraylist'
@@ -10,27 +10,36 @@ import { FrameWriter } from '../frames/writer.js'
 import { type CallHeader, decodeCallHeader, encodeCallHeader } from './codec.js'
 import { PeerViolationError } from './types.js'
 
-// Enough for the method, the ids, an error's texts and a payload such as 1,024 digests (32 KiB).
+// Large enough for the method name, the ids, an error's message and hint, and a payload such as
+// 1,024 digests (32 KiB).
 const HEADER_BYTES_MAX = 64 * 1024
 
-// Time for the peer to close its side after we closed ours. No call is in flight then.
+// How long the peer has to close its side after we close ours. No calls are in flight at that
+// point.
 const CLOSE_TIMEOUT_MS = 5_000
 
 export interface PeerLinkInit {
   peer: string
   bodyBytesMax: number
-  /** Decides what happens to the frame's body. If it throws, the stream is aborted. */
+  /**
+   * Called for each frame header to decide what happens to the frame's body. If it throws, the
+   * stream is aborted.
+   */
   onHeader(header: CallHeader, bodyBytes: number): 'keep' | 'drop' | BodySink
   onFrame(header: CallHeader, body: Uint8ArrayList, bodyBytes: number): void
-  /** The peer closed its side of the stream. */
+  /** Called when the peer has closed its side of the stream. */
   onEnd(): void
   /**
-   * Called once, when the link has ended for any reason. The error is a `PeerViolationError` if the
-   * peer broke the protocol.
+   * Called once when the link is closed, for any reason. The error is a `PeerViolationError` if the
+   * peer violated the protocol.
    */
   onClosed(error: DpsError): void
 }
 
+/**
+ * Sends and receives call frames on one stream to a peer. A malformed frame aborts the stream with
+ * a `PeerViolationError`.
+ */
 export class PeerLink {
   readonly peer: string
   readonly reader: FrameReader<CallHeader>
@@ -59,6 +68,7 @@ export class PeerLink {
     })
   }
 
+  /** Whether the link has been closed or aborted. */
   get closed(): boolean {
     return this.#closed
   }
@@ -69,7 +79,10 @@ export class PeerLink {
     return this.#stream.status === 'open' && this.#stream.writeStatus === 'writable'
   }
 
-  /** Queues a frame. The returned function takes it back, see {@link FrameWriter.write}. */
+  /**
+   * Queues a frame for sending. The returned function removes it from the queue again; see
+   * {@link FrameWriter.write}.
+   */
   send(
     header: CallHeader,
     body?: Uint8Array | Uint8ArrayList,
@@ -79,8 +92,8 @@ export class PeerLink {
   }
 
   /**
-   * Aborts the link if a transfer is unfinished in either direction and nothing has moved for this
-   * long.
+   * Aborts the link if an unfinished transfer in either direction has made no progress for
+   * `stallTimeoutMs`.
    */
   checkStall(nowMs: number, stallTimeoutMs: number): void {
     if (this.#closed) return
@@ -97,8 +110,8 @@ export class PeerLink {
   }
 
   /**
-   * Sends what is queued, then closes our side. If the peer leaves its side open, the stream is
-   * aborted.
+   * Flushes the queued frames and then closes our side of the stream. If the peer does not close
+   * its side in time, the stream is aborted.
    */
   async close(): Promise<void> {
     if (this.#ending) return
@@ -113,13 +126,13 @@ export class PeerLink {
     )
     timer.unref()
     stream.addEventListener('close', () => clearTimeout(timer))
-    // If the stream broke meanwhile, it is closed too.
+    // Ignore errors, because a stream that has broken in the meantime is closed anyway.
     await stream.close({ signal: AbortSignal.timeout(CLOSE_TIMEOUT_MS) }).catch(() => {})
     this.#writer.end()
     this.#init.onClosed(new DpsError('UNAVAILABLE', 'the stream was closed'))
   }
 
-  /** Aborts the stream at once. Queued frames are dropped and released. */
+  /** Aborts the stream immediately. Queued frames are dropped and released. */
   abort(error: DpsError): void {
     if (this.#closed) return
     this.#closed = true

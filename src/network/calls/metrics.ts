@@ -3,8 +3,11 @@ import type { Metrics } from '../../observability/index.js'
 
 export type CountCall = (method: string, code: string, elapsedMs: number) => void
 
-// Methods and codes are known names, so the number of series is bounded. The map below saves the
-// look-up by label, because this runs for each call.
+/**
+ * Registers the RPC metrics and returns a function that records one finished call. The number of
+ * series is bounded because methods and codes come from a fixed set. Series are cached to avoid a
+ * label lookup on every call.
+ */
 export function callMetrics(
   metrics: Metrics | undefined,
   side: 'client' | 'server',

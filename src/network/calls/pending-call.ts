@@ -1,4 +1,4 @@
-/** The client side of one call that waits for its answer. */
+/** The client-side state of a call that is waiting for its response. */
 import type { Uint8ArrayList } from 'uint8arraylist'
 import { Deadline, DpsError, noAnswer, toDpsError } from '../../base/index.js'
 import type { BodySink } from '../frames/reader.js'
@@ -17,15 +17,16 @@ export interface PendingCallInit {
 }
 
 /**
- * Settles exactly once. If the client gives up a call that was sent, the server receives a cancel.
+ * Tracks one outgoing call and its deadline, and settles it exactly once. If the client abandons a
+ * call after sending it, the server is sent a cancellation.
  */
 export class PendingPeerCall {
   readonly method: string
-  /** 0 until the request is sent. */
+  /** The call's id on the stream, or 0 until the request has been sent. */
   callId = 0
   link: PeerLink | undefined
   settled = false
-  /** Receives the reply's body as it arrives. Its buffer is removed when the call settles. */
+  /** Receives the response body as it arrives. Its buffer is detached when the call settles. */
   readonly sink: BodySink | undefined
   onSettled: (code: string, elapsedMs: number) => void = () => {}
   readonly #init: PendingCallInit
@@ -41,22 +42,31 @@ export class PendingPeerCall {
     const errorOf = () => noAnswer(`${init.method} at peer ${init.peerId}`, timeoutMs)
     this.#deadline = new Deadline(timeoutMs, errorOf, { signal })
     const fail = (reason: unknown) => this.fail(reason)
-    // The client registers its callbacks first.
+    // Defer the failure so that the client can register its callbacks first.
     if (signal?.aborted) queueMicrotask(() => fail(signal.reason))
     else this.#deadline.onPassed(fail)
   }
 
+  /** Returns the time left until the call's deadline, rounded up to whole milliseconds. */
   remainingMs(): number {
     return Math.ceil(this.#deadline.leftMs())
   }
 
+  /**
+   * Records that the request was queued on `link`. `takeBack` removes the request from the queue
+   * and returns false if it is too late for that.
+   */
   sent(link: PeerLink, callId: number, takeBack: () => boolean): void {
     this.link = link
     this.callId = callId
     this.#takeBack = takeBack
   }
 
-  /** @throws DpsError INVALID_ARGUMENT if the frame's body is larger than the caller allows */
+  /**
+   * Checks the body size of an incoming frame for this call.
+   *
+   * @throws DpsError INVALID_ARGUMENT if the body is larger than the caller allows
+   */
   checkFrame(kind: CallHeader['kind'], bodyBytes: number): void {
     const { replyBytesMax, method } = this.#init
     if (bodyBytes > (kind === 'reply' ? replyBytesMax : 0)) {
@@ -67,11 +77,12 @@ export class PendingPeerCall {
     }
   }
 
+  /** Completes the call with the server's response, unless it has already settled. */
   reply(payload: Uint8Array, body: Uint8ArrayList, bodyBytes: number): void {
     if (this.#settle('OK')) this.#init.onReply(payload, body, bodyBytes)
   }
 
-  /** Settles the call with an error, either our own or the server's. */
+  /** Fails the call with a local error or with one that the server returned. */
   fail(reason: unknown, fromServer = false): void {
     const { link, callId } = this
     if (!this.#settle(toDpsError(reason).code)) return

@@ -1,4 +1,4 @@
-/** The server side of one call. */
+/** The server-side state of a call that is being handled. */
 import type { Uint8ArrayList } from 'uint8arraylist'
 import { DpsError, toDpsError } from '../../base/index.js'
 import { idFieldsOf, type Log } from '../../observability/index.js'
@@ -8,14 +8,16 @@ import type { CallHandler, Reply } from './types.js'
 
 export interface RunningCallInit {
   log: Log
-  /** Called exactly once, when the call needs no more memory here. */
+  /**
+   * Called exactly once, when the call has finished and no longer uses any memory on the server.
+   */
   onDone(code: string): void
 }
 
 /**
- * Runs a handler and sends its answer. The call is done when the handler has settled and the last
- * frame was handed to the connection or dropped. Until then it counts as in flight, so a caller
- * that doesn't read its replies reaches its limit of requests.
+ * Runs a handler and sends its response. The call is done when the handler has settled and the last
+ * frame has been handed to the connection or dropped. Until then it counts as in flight, so a
+ * caller that does not read its responses runs into its request limit.
  */
 export class RunningCall {
   readonly #link: PeerLink
@@ -41,12 +43,16 @@ export class RunningCall {
     this.#timer.unref()
   }
 
-  /** Answers with an error, without running a handler. */
+  /** Rejects the call with an error, without running a handler. */
   refuse(reason: unknown): void {
     this.#started = true
     this.#sendError(reason)
   }
 
+  /**
+   * Runs the handler on the request and sends its result or error to the caller. Does nothing if
+   * the call has already been started, rejected or cancelled.
+   */
   run(handler: CallHandler, body: Uint8ArrayList): void {
     if (this.#started || this.#done) return
     this.#started = true
@@ -74,11 +80,11 @@ export class RunningCall {
     }
   }
 
-  /** Aborts the handler's signal. Nothing more is sent. */
+  /** Cancels the call by aborting the handler's signal. No response is sent afterwards. */
   cancel(reason: DpsError): void {
     if (this.#done || this.#controller.signal.aborted) return
     this.#controller.abort(reason)
-    // Takes back a reply that is still queued on the stream.
+    // Withdraw the response if it is still queued on the stream.
     this.#takeBack?.()
     // If the request's body never arrived, there is no handler to wait for.
     if (!this.#started) this.#finish(reason.code)
@@ -117,8 +123,8 @@ export class RunningCall {
   }
 
   /**
-   * Ends the call without an answer if it was cancelled or its stream is closed.
-   * @returns whether it did
+   * Finishes the call without a response if it was cancelled or its stream is closed.
+   * @returns true if the call was abandoned
    */
   #endIfAbandoned(reply?: Reply): boolean {
     const { signal } = this.#controller
@@ -133,7 +139,7 @@ export class RunningCall {
     this.#done = true
     clearTimeout(this.#timer)
     const { log } = this.#init
-    // Checked first, because this runs for every chunk.
+    // Check the log level first, because this runs for every chunk.
     if (log.isLevelEnabled('debug')) {
       const duration_ms = Math.round(performance.now() - this.#beganMs)
       const fields = { component: 'calls', ...this.#logFields(), code, duration_ms }

@@ -1,4 +1,4 @@
-/** The server side of calls. */
+/** The RPC server for calls between peers. */
 
 import type { Stream } from '@libp2p/interface'
 import type { Uint8ArrayList } from 'uint8arraylist'
@@ -10,7 +10,7 @@ import { type CountCall, callMetrics } from './metrics.js'
 import { RunningCall } from './running.js'
 import { type CallHandler, PeerViolationError } from './types.js'
 
-/** The data of a request that is known before its body is read. */
+/** The parts of a request that are known before its body is read. */
 export interface IncomingCall {
   peer: string
   method: string
@@ -20,28 +20,40 @@ export interface IncomingCall {
 export interface CallServerInit {
   protocol: string
   handlers: Record<string, CallHandler>
-  /** Largest body of a request. */
+  /** Maximum size of a request body, in bytes. */
   maxBodyBytes: number
-  /** Refuses a request by throwing the error to answer with. The body is then discarded. */
+  /**
+   * Checks a request before its body is read. If it throws, the error is sent to the caller and the
+   * body is discarded.
+   */
   admit?: (head: IncomingCall) => void
-  /** Requests of one peer that may run at the same time. Further ones are not read. @default 256 */
+  /**
+   * Maximum number of concurrent requests per peer. At this limit, the server stops reading the
+   * peer's requests.
+   * @default 256
+   */
   maxInFlightPerPeer?: number
   /**
-   * Bodies of one peer's running requests. At this limit, further requests are not read.
+   * Maximum total body size of one peer's running requests. At this limit, the server stops reading
+   * the peer's requests.
    * @default 16 MiB
    */
   maxInFlightBytesPerPeer?: number
   /**
-   * A client needs one stream. More exist for a short time while a connection is replaced.
+   * Maximum number of streams per peer. A client needs only one, but briefly has more while a
+   * connection is being replaced.
    * @default 4
    */
   maxStreamsPerPeer?: number
   /**
-   * A peer with this many refused or broken streams in a minute is disconnected.
+   * Number of rejected or malformed streams within one minute at which a peer is disconnected.
    * @default 64
    */
   maxOffencesPerPeer?: number
-  /** The stream is aborted if data is waiting and nothing moves for this long. @default 30_000 */
+  /**
+   * A stream is aborted if it has pending data but makes no progress for this long.
+   * @default 30_000
+   */
   stallTimeoutMs?: number
 }
 
@@ -60,18 +72,19 @@ interface LinkState {
   ended: boolean
 }
 
-// Additional streams that libp2p accepts, so that this class can refuse and count them.
+// Number of streams that libp2p accepts beyond our own limit, so that this class can reject and
+// count them.
 const REFUSED_STREAMS = 128
 
 const OFFENCES_WINDOW_MS = 60_000
 
 /**
- * Serves one protocol to all peers.
+ * Serves the RPC calls of one protocol to all peers.
  *
- * The requests of a peer run concurrently, up to its limits. At a limit the server stops reading
- * the peer's streams, so further requests wait at the peer and need no memory here. A peer that
- * breaks the format, stalls or opens too many streams loses these streams, and finally its
- * connection. Other peers are not affected.
+ * A peer's requests run concurrently, up to per-peer limits. At a limit, the server stops reading
+ * the peer's streams, so additional requests wait on the peer's side and use no memory here. If a
+ * peer sends malformed frames, stalls or opens too many streams, those streams are aborted, and the
+ * peer is eventually disconnected. Other peers are not affected.
  */
 export class CallServer implements Part {
   readonly serviceId: string
@@ -97,20 +110,21 @@ export class CallServer implements Part {
     this.#count = callMetrics(components.metrics, 'server', init.protocol)
   }
 
+  /** Registers the protocol and starts accepting streams from peers. */
   async start(): Promise<void> {
     this.#stopped = false
     const { protocol, maxStreamsPerPeer, stallTimeoutMs } = this.#init
     await this.#components.streams.handle(
       protocol,
       (stream, peerId) => this.#onStream(stream, peerId),
-      // libp2p's limit is far above ours, so that the refusals happen here and are counted.
+      // libp2p's limit is far above ours, so that excess streams are rejected and counted here.
       { maxInboundStreams: maxStreamsPerPeer + REFUSED_STREAMS, maxOutboundStreams: 8 },
     )
     this.#sweep = setInterval(() => this.#onSweep(), Math.max(10, stallTimeoutMs / 4))
     this.#sweep.unref()
   }
 
-  /** Aborts every stream and every running call. */
+  /** Stops the server, aborting all streams and running calls. */
   async stop(): Promise<void> {
     this.#stopped = true
     clearInterval(this.#sweep)
@@ -122,7 +136,7 @@ export class CallServer implements Part {
     this.#peers.clear()
   }
 
-  /** Number of running requests. */
+  /** Number of requests currently being handled, across all peers. */
   get inFlight(): number {
     let sum = 0
     for (const peer of this.#peers.values()) sum += peer.inFlight
@@ -153,7 +167,12 @@ export class CallServer implements Part {
     if (this.#isAtLimit(peer)) link.reader.hold()
   }
 
-  /** @throws DpsError INVALID_ARGUMENT if the client broke the protocol */
+  /**
+   * Validates an incoming frame header, registers the call if the frame is a request, and decides
+   * whether to keep the body.
+   *
+   * @throws DpsError INVALID_ARGUMENT if the client violated the protocol
+   */
   #checkHeader(
     peer: PeerState,
     state: LinkState,
@@ -170,7 +189,8 @@ export class CallServer implements Part {
       }
       return 'keep'
     }
-    // Small requests may overtake large ones. So only ids of running calls are refused, not lower ones.
+    // Small requests may overtake large ones, so ids can arrive out of order. Only reject an id
+    // that is still in use.
     if (state.calls.has(header.callId)) {
       throw new DpsError('INVALID_ARGUMENT', `call id ${header.callId} is in use`)
     }
@@ -222,7 +242,7 @@ export class CallServer implements Part {
 
   #onFrame(state: LinkState, header: CallHeader, body: Uint8ArrayList): void {
     const call = state.calls.get(header.callId)
-    // The call has been answered, refused or cancelled.
+    // The call has already completed, or was rejected or cancelled.
     if (call === undefined) return
     if (header.kind === 'request') call.run(this.#init.handlers[header.method]!, body)
     else if (header.kind === 'cancel')

@@ -1,21 +1,22 @@
-/** Types shared by the client and the server of calls. */
+/** Types shared by the RPC client and server. */
 import type { Stream } from '@libp2p/interface'
 import type { Uint8ArrayList } from 'uint8arraylist'
 import { type AbortOptions, DpsError, type DpsErrorOptions } from '../../base/index.js'
 
-/** Opens long-lived streams for calls, by peer and protocol. */
+/** Opens and accepts the long-lived streams that carry RPC calls. */
 export interface StreamOpener {
   /**
-   * Opens a new stream to the peer, and dials it first if there is no connection.
-   * @throws DpsError UNAVAILABLE if the peer can't be reached, UNIMPLEMENTED if it doesn't speak
-   * the protocol
+   * Opens a new stream to the peer, dialling it first if there is no connection.
+   * @throws DpsError UNAVAILABLE if the peer is unreachable, UNIMPLEMENTED if it does not support
+   *   the protocol
    */
   openStream(peerId: string, protocol: string, options?: AbortOptions): Promise<Stream>
   /**
-   * Serves a protocol. `onStream` is called once for each stream that a peer opens.
+   * Registers a handler for a protocol. `onStream` is called once for each stream that a peer
+   * opens.
    *
-   * @param options.reserveConnection if true, no other protocol uses a connection on which a peer
-   * has opened this one
+   * @param options.reserveConnection if true, a connection on which a peer has opened this protocol
+   *   is not used for any other protocol
    */
   handle(
     protocol: string,
@@ -23,30 +24,33 @@ export interface StreamOpener {
     options: { maxInboundStreams: number; maxOutboundStreams: number; reserveConnection?: boolean },
   ): Promise<void>
   unhandle(protocol: string): Promise<void>
-  /** Closes every connection to a peer that keeps breaking the protocol. */
+  /** Closes all connections to a peer that repeatedly violates the protocol. */
   cutOff?(peerId: string, reason: DpsError): void
 }
 
 /**
- * An event of a stream through a relay: a new stream to the same peer would be direct. The owner
- * of the stream should close it as soon as that interrupts nothing.
+ * Name of the event that is dispatched on a relayed stream when a direct route to the same peer
+ * becomes available. The stream's owner should close it as soon as that would not interrupt
+ * anything.
  */
 export const BETTER_ROUTE_EVENT = 'better-route'
 
-/** A request as the handler receives it. */
+/** An incoming request, as passed to its handler. */
 export interface Call {
   /** The caller's peer id, authenticated by the connection. */
   peer: string
   method: string
-  /** The method's own message, not decoded yet. */
+  /** The method-specific request message, still encoded. */
   payload: Uint8Array
   body: Uint8ArrayList
-  /** Aborts when the caller cancels, the deadline passes, the stream ends or the server stops. */
+  /**
+   * Aborted when the caller cancels, the deadline passes, the stream closes or the server stops.
+   */
   signal: AbortSignal
   /** Identifies the request in the logs of both sides. May be empty. */
   requestId: string
   traceId: string
-  /** When the caller stops waiting, in milliseconds of the monotonic clock. */
+  /** The time at which the caller stops waiting, in milliseconds on the monotonic clock. */
   deadlineMs: number
 }
 
@@ -54,23 +58,26 @@ export interface Reply {
   payload: Uint8Array
   body?: Uint8Array | Uint8ArrayList
   /**
-   * Called exactly once, when the bytes are no longer needed here: they were handed to the
-   * connection, or dropped. Until then they count as used memory.
+   * Called exactly once, when the response has been handed to the connection or dropped. Until
+   * then, its bytes count as memory in use.
    */
   onReleased?: () => void
 }
 
-/** A reply as the caller receives it. */
+/** A response, as returned to the caller. */
 export interface Answer {
   payload: Uint8Array
   /**
-   * Pieces as they arrived from the network, not copied. Empty if `replyInto` received the body.
+   * The response body as uncopied network buffers. Empty if the body was written to `replyInto`.
    */
   body: Uint8ArrayList
   bodyBytes: number
 }
 
-/** Answers a request. If it throws a `DpsError`, the caller receives its code. */
+/**
+ * Handles a request and returns the response. If it throws a `DpsError`, the caller receives that
+ * error code.
+ */
 export type CallHandler = (call: Call) => Promise<Reply>
 
 export interface CallRequest {
@@ -80,31 +87,37 @@ export interface CallRequest {
 
 export interface PeerCallOptions extends AbortOptions {
   /**
-   * Deadline of the call, after which it fails with DEADLINE_EXCEEDED. The server receives the
-   * remaining time.
-   * @default the client's
+   * Timeout after which the call fails with DEADLINE_EXCEEDED. The remaining time is sent to the
+   * server.
+   * @default the client's timeout
    */
   timeoutMs?: number
   /** Identifies the request in the logs of both sides. @default a new id */
   requestId?: string
   traceId?: string
-  /** See `RequestIds`. */
+  /** The trace ids of other requests that share this call. See `RequestIds`. */
   otherTraceIds?: readonly string[]
   /**
-   * Receives the reply's body as it arrives. Must be at least `replyBodyBytesMax` long. Written to
-   * only until the call settles.
+   * A buffer that the response body is written to as it arrives. It must be at least
+   * `replyBodyBytesMax` bytes long, and is not written to after the call settles.
    */
   replyInto?: Uint8Array
   /**
-   * Largest body that the reply may have. It counts as in flight, and a larger one breaks the
-   * protocol.
+   * Maximum size of the response body, in bytes. This size counts towards the bytes in flight, and
+   * a larger body is a protocol violation.
    */
   replyBodyBytesMax?: number
-  /** Set it if the method may run twice. If the stream breaks, the request is then sent once more, with a new deadline. */
+  /**
+   * Marks the method as idempotent. If the stream breaks, the request is then retried once with a
+   * new deadline.
+   */
   isRepeatable?: boolean
 }
 
-/** The peer broke the protocol. Its stream was aborted, and the peer should be trusted less. */
+/**
+ * Indicates that a peer violated the protocol. Its stream has been aborted, and the peer should be
+ * trusted less.
+ */
 export class PeerViolationError extends DpsError {
   readonly peer: string
 

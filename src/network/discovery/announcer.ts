@@ -1,8 +1,8 @@
 /**
- * Announces many keys at once. kad-dht's own `provide()` runs one query and opens about twenty
- * streams for each key. Here the keys are sorted by their place in the key space. Neighbouring keys
- * share one query, and each peer receives all its records over one stream. The records and the wire
- * format are those of kad-dht.
+ * Announces many keys to the DHT at once. kad-dht's own `provide()` runs one query and opens about
+ * twenty streams for each key. Here, the keys are sorted by their position in the key space,
+ * neighbouring keys share one query, and each peer receives all of its records over a single
+ * stream. The records and the wire format are the same as kad-dht's.
  */
 import { peerIdFromString } from '@libp2p/peer-id'
 import type { AbortOptions } from '../../base/index.js'
@@ -17,16 +17,23 @@ export interface Announced {
   /** Keys that at least one peer has acknowledged. */
   done: ProvideKey[]
   failed: ProvideKey[]
-  /** Distinct peers that acknowledged something. */
+  /** Number of distinct peers that acknowledged at least one record. */
   peers: number
 }
 
-/** Number of peers that receive records at the same time. */
+/** Maximum number of peers that records are sent to concurrently. */
 const STREAMS_MAX = 8
-/** Keys encoded at once. Encoding blocks the event loop for some milliseconds. */
+/**
+ * Maximum number of keys encoded in one batch. It is limited because encoding blocks the event loop
+ * for a few milliseconds.
+ */
 const REGION_KEYS_MAX = 2048
 const QUERY_TIMEOUT_MS = 20_000
 
+/**
+ * Publishes provider records to the DHT in bulk, sharing peer lookups and streams between
+ * neighbouring keys.
+ */
 export class Announcer {
   readonly #host: Pick<Host, 'libp2p' | 'openStream' | 'kadProtocol' | 'peerId'>
   readonly #log: Log
@@ -37,7 +44,8 @@ export class Announcer {
   }
 
   /**
-   * A failing peer doesn't make this method throw. Keys that no peer acknowledged are in `failed`.
+   * Sends a provider record for each key to the peers closest to it. Peer failures do not cause an
+   * error; keys that no peer acknowledged are returned in `failed`.
    */
   async announce(keys: readonly ProvideKey[], options: AbortOptions = {}): Promise<Announced> {
     const sorted = [...keys].sort((a, b) => Buffer.compare(a.kadId, b.kadId))
@@ -64,14 +72,15 @@ export class Announcer {
   }
 
   /**
-   * Finds the end of the group of keys from `start` on that can share their peers, and those peers.
+   * Finds the run of keys beginning at `start` that can be announced to the same peers. Returns the
+   * run's end index and those peers.
    */
   async #nextRegion(keys: readonly ProvideKey[], start: number, options: AbortOptions) {
     const { k } = this.#host.libp2p.services.dht
     const closest = await this.#closestPeers(keys[start]!, options)
     const end = Math.min(regionEnd(keys, start, closest, k), start + REGION_KEYS_MAX)
     if (closest.length < k || end - start < 2) return { end, peers: closest }
-    // The peers closest to the last key can differ a little from those closest to the first one.
+    // The peers closest to the last key can differ slightly from those closest to the first key.
     const others = await this.#closestPeers(keys[end - 1]!, options)
     const known = new Set(closest.map(({ peerId }) => peerId))
     return { end, peers: [...closest, ...others.filter(({ peerId }) => !known.has(peerId))] }
@@ -99,12 +108,16 @@ export class Announcer {
     } finally {
       done()
     }
-    // A query that timed out reports no closest peers. The peers that answered it are good
+    // A query that timed out reports no closest peers, but the peers that responded to it are good
     // candidates.
     return [...(found.size > 0 ? found : answered).values()]
   }
 
-  /** @returns for each key of the region, whether at least one peer acknowledged its record */
+  /**
+   * Sends each key's record to the peers closest to that key.
+   *
+   * @returns for each key in the region, whether at least one peer acknowledged its record
+   */
   async #send(
     region: readonly ProvideKey[],
     peers: readonly KadPeer[],

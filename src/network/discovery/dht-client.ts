@@ -1,4 +1,4 @@
-/** Uses the DHT from a host that has no database, and stores no records for others. */
+/** A DHT client for hosts that have no database and do not store records for other peers. */
 import type { CID } from 'multiformats/cid'
 import { HOUR_MS, PacedWorker, systemTime } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
@@ -7,13 +7,21 @@ import { Announcer } from './announcer.js'
 import { type ProvideKey, provideKey, textOf } from './keys.js'
 import { type FindOptions, findInDht, hasDhtPeers, type Provider } from './search.js'
 
-/** Well within the 48 hours for which records are valid. */
+/**
+ * Interval between re-announcements. It is well within the 48 hours for which records are valid.
+ */
 const REANNOUNCE_MS = 12 * HOUR_MS
-/** A peer that has just connected needs some round trips to get into the routing table. */
+/**
+ * Delay before announcing after a peer connects, because it takes a few round trips for the peer to
+ * enter the routing table.
+ */
 const AFTER_CONNECT_MS = 200
 const RETRY_MS = 2_000
 
-/** Finds providers, and keeps a few CIDs announced for as long as the process runs. */
+/**
+ * Finds providers in the DHT, and keeps a small number of CIDs announced for as long as the process
+ * runs.
+ */
 export class DhtClient {
   readonly #host: Host
   readonly #keys: ProvideKey[] = []
@@ -36,17 +44,18 @@ export class DhtClient {
     })
   }
 
-  /** Announces the CID in the background, as soon as the running host is connected to a node. */
+  /** Announces the CID in the background, as soon as the host is connected to a node. */
   announce(cid: CID): void {
     if (this.#keys.push(provideKey(textOf(cid.multihash.bytes))) === 1) this.#worker.start()
     else this.#worker.wake()
   }
 
-  /** See {@link findInDht}. */
+  /** Finds peers that claim to have the CID. See {@link findInDht}. */
   findProviders(cid: CID, options: FindOptions = {}): AsyncGenerator<Provider> {
     return findInDht(this.#host, cid, options)
   }
 
+  /** Stops announcing CIDs in the background. */
   stop(): Promise<void> {
     return this.#worker.stop()
   }

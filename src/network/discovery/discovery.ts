@@ -1,5 +1,6 @@
 /**
- * Provider records in the DHT: announces what this node has, and finds the peers that have a CID.
+ * Manages provider records in the DHT: announces the CIDs that this node has, and finds the peers
+ * that have a given CID.
  */
 import type { CID } from 'multiformats/cid'
 import {
@@ -28,20 +29,23 @@ import { type FindOptions, findInDht, hasDhtPeers, type Provider, TABLE_POLL_MS 
 export interface DiscoveryStatus {
   /** Number of keys that this node announces and re-announces. */
   roots: number
-  /** Number of these keys that are overdue. */
+  /** Number of keys whose announcement is overdue. */
   waiting: number
-  /** When the next key is due, in milliseconds since the epoch. */
+  /** The time at which the next key is due to be announced, in milliseconds since the epoch. */
   nextAtMs?: number
 }
 
 export interface DiscoveryComponents {
   host: Host
-  /** A sublevel of `meta`, keys utf8, values `view`. */
+  /**
+   * The table that stores the announcement schedule: a sublevel of `meta` with utf8 keys and `view`
+   * values.
+   */
   table: Table
   /**
-   * Tells which of these multihashes are still stored here. It is asked before each announcement.
-   * Keys whose content is gone are no longer announced.
-   * @default all are
+   * Checks which of the multihashes are still stored on this node. It is called before each
+   * announcement, and keys whose data is gone are no longer announced.
+   * @default all keys are assumed to be stored
    */
   holds?(multihashes: readonly Uint8Array[]): Promise<boolean[]>
   log: Log
@@ -52,14 +56,13 @@ export interface DiscoveryComponents {
 
 export interface DiscoveryInit extends ScheduleInit {
   /**
-   * The CIDs that are announced in the background: `roots` announces files and folders, `all` announces their
-   * chunks too, `none` announces only what `provide` is called for.
+   * Selects which CIDs are announced in the background: `roots` announces files and folders, `all`
+   * also announces their chunks, and `none` announces only CIDs that are passed to `provide`.
    * @default 'roots'
    */
   strategy?: ProvideStrategy
   /**
-   * The worker looks for due re-announcements at most this often, so that more of them go out
-   * together.
+   * Minimum time between checks for due re-announcements, so that more of them are sent together.
    * @default 10 min, or a tenth of the interval if that is shorter
    */
   gatherMs?: number
@@ -68,23 +71,32 @@ export interface DiscoveryInit extends ScheduleInit {
 export type ProvideStrategy = 'roots' | 'all' | 'none'
 
 /**
- * Keys in one announcement. If the node stops or crashes during one, at most this many are
- * repeated.
+ * Maximum number of keys in one announcement batch. If the node stops or crashes during a batch, at
+ * most this many keys are announced again.
  */
 const BATCH_KEYS = 2048
 const GATHER_MS = 10 * 60_000
-/** Pause after a failed announcement. A new connection ends it early. */
+/**
+ * Minimum delay before retrying a failed announcement. A new connection triggers the retry early.
+ */
 const RETRY_MIN_MS = 1000
 const RETRY_MAX_MS = 5 * 60_000
 const TABLE_POLL_MAX_MS = 5000
-/** Pause before the worker runs, because a publish calls `provideLater` several times in a row. */
+/**
+ * Delay before the worker runs, which coalesces the consecutive `provideLater` calls of one
+ * publish.
+ */
 const COALESCE_MS = 20
 /**
- * `provide` announces its keys itself. If the node stops before it is done, the worker announces
- * them after this time.
+ * How long the worker leaves keys to a running `provide` call. If the node stops before the call
+ * finishes, the worker announces them after this time.
  */
 const CLAIM_MS = 5 * 60_000
 
+/**
+ * Keeps this node's CIDs announced in the DHT according to a persistent schedule, and looks up the
+ * providers of other CIDs.
+ */
 export class Discovery implements Part {
   readonly serviceId = 'discovery'
   readonly strategy: ProvideStrategy
@@ -100,14 +112,17 @@ export class Discovery implements Part {
   readonly #stopping = new AbortController()
   #announced: { inc(count: number): void } | undefined
   readonly #worker: PacedWorker
-  /** False at the start and after a failure: the numbers of keys may be wrong. */
+  /**
+   * Whether the queue's key counts are known to be correct. False at startup and after a failure.
+   */
   #isCounted = false
-  /** Failed announcements since the last complete one. */
+  /** Number of failed announcements since the last fully successful one. */
   #failures = 0
-  /** True when an event arrived since the worker last looked at the queue. */
+  /** True if an event has arrived since the worker last checked the queue. */
   #hasNews = false
   /**
-   * Number of checks since the last event that found the routing table empty although peers are connected.
+   * Number of polls since the last event that found the routing table empty even though peers are
+   * connected.
    */
   #emptyPolls = 0
 
@@ -138,25 +153,32 @@ export class Discovery implements Part {
     })
   }
 
+  /** Registers the discovery metrics and starts the background announcements. */
   async start(): Promise<void> {
     this.#registerMetrics()
     this.#worker.start()
   }
 
+  /**
+   * Stops the background announcements and running searches, and waits for pending schedule changes
+   * to be written.
+   */
   async stop(): Promise<void> {
     this.#stopping.abort(new DpsError('CANCELLED', 'this node is stopping'))
     await this.#worker.stop()
     await this.#queue.settled()
   }
 
+  /** Returns how many keys are scheduled and overdue, and when the next one is due. */
   status(): DiscoveryStatus {
     const { size, waiting, nextAtMs } = this.#queue
     return { roots: size, waiting, ...(nextAtMs === undefined ? {} : { nextAtMs }) }
   }
 
   /**
-   * Announces the CIDs now, and keeps them announced. Resolves when the peers closest to each key have the record.
-   * `peers: 0` means that no peer could be reached; the worker then announces the keys after the first connection.
+   * Announces the CIDs immediately and keeps them announced. Resolves when the peers closest to
+   * each key have stored the record. `peers: 0` means that no peer was reachable, in which case the
+   * worker announces the keys once a peer connects.
    */
   async provide(cids: Iterable<CID>, options: AbortOptions = {}): Promise<{ peers: number }> {
     const keys = await keysOf(cids)
@@ -179,21 +201,21 @@ export class Discovery implements Part {
   }
 
   /**
-   * Announces the CIDs in the background and keeps them announced, also after a restart. CIDs that
-   * are announced already keep their schedule, so calling this again costs little.
+   * Announces the CIDs in the background and keeps them announced, even across restarts. CIDs that
+   * are already announced keep their schedule, so repeated calls are cheap.
    */
   async provideLater(cids: Iterable<CID>): Promise<void> {
     if (this.strategy === 'none') return
     const fresh = await this.#queue.add(textsOf(cids), this.#clock.now())
     if (fresh.length === 0) return
-    // Written at once, so that a peer that asks this node directly finds the record.
+    // Store our own records immediately, so that a peer that queries this node directly finds them.
     await this.#storeOwnRecords(fresh)
     this.#notifyWorker()
   }
 
   /**
-   * Stops announcing the CIDs, and removes this node's own records of them. The records at other
-   * peers expire after 48 hours.
+   * Stops announcing the CIDs and deletes this node's own records for them. Records on other peers
+   * expire after 48 hours.
    */
   async forget(cids: Iterable<CID>): Promise<void> {
     const texts = textsOf(cids)
@@ -201,20 +223,23 @@ export class Discovery implements Part {
     await this.#host.store.deleteProvider(texts, this.#host.peerId)
   }
 
-  /** Stops announcing those of the CIDs that are no longer stored here. Call it after garbage collection. */
+  /**
+   * Stops announcing any of the given CIDs that are no longer stored on this node. Call this after
+   * garbage collection.
+   */
   async forgetFreed(cids: Iterable<CID>): Promise<void> {
     const texts = textsOf(cids)
     const isAnnounced = await this.#queue.has(texts)
     await this.#dropMissing(texts.filter((_, i) => isAnnounced[i]).map((text) => provideKey(text)))
   }
 
-  /** Whether this node announces the CID. */
+  /** Checks whether this node is announcing the CID. */
   async isProviding(cid: CID): Promise<boolean> {
     const [is = false] = await this.#queue.has(textsOf([cid]))
     return is
   }
 
-  /** See {@link findInDht}. */
+  /** Finds peers that claim to have the CID. See {@link findInDht}. */
   findProviders(cid: CID, options: FindOptions = {}): AsyncGenerator<Provider> {
     return findInDht(this.#host, cid, options, this.#stopping.signal)
   }
@@ -233,21 +258,24 @@ export class Discovery implements Part {
     return backoffMs(this.#failures - 1, RETRY_MIN_MS, RETRY_MAX_MS, this.#random)
   }
 
-  /** Gathers events that come together, and keeps the numbers of keys correct. */
+  /**
+   * Prepares a worker run by coalescing bursts of events and bringing the key counts up to date.
+   */
   async #prepare(signal: AbortSignal): Promise<void> {
     if (!this.#isCounted) {
       await this.#queue.recount()
-      // Content may have been freed while the node was stopped. Further keys are checked when they are due.
+      // Data may have been freed while the node was stopped. Keys beyond the first batch are
+      // checked when they become due.
       await this.#dropMissing(await this.#queue.first())
       this.#isCounted = true
     } else if (this.#hasNews) await delay(COALESCE_MS, { signal })
-    // No event arrived: keys became due because time passed.
+    // No event arrived, so any due keys became due through the passage of time.
     else if (this.#queue.waiting === 0 && this.#isDue()) await this.#queue.countDue()
     this.#hasNews = false
     await this.#queue.recall()
   }
 
-  /** Returns the keys whose content is still stored here, and stops announcing the others. */
+  /** Returns the keys whose data is still stored on this node, and stops announcing the others. */
   async #dropMissing(keys: ProvideKey[]): Promise<ProvideKey[]> {
     if (this.#holds === undefined || keys.length === 0) return keys
     const here = await this.#holds(keys.map(({ multihash }) => multihash))
@@ -265,7 +293,7 @@ export class Discovery implements Part {
       return Math.min(TABLE_POLL_MS * 2 ** this.#emptyPolls++, TABLE_POLL_MAX_MS)
     }
     if (nextAtMs === undefined) return this.#gatherMs
-    // The clock may be corrected meanwhile.
+    // Cap the wait at an hour, because the clock may be adjusted in the meantime.
     return Math.max(this.#gatherMs, Math.min(HOUR_MS, nextAtMs - this.#clock.now()))
   }
 
@@ -306,7 +334,10 @@ function textsOf(cids: Iterable<CID>): string[] {
   return [...new Set([...cids].map((cid) => textOf(cid.multihash.bytes)))]
 }
 
-/** Hashing thousands of keys takes long, so this gives way to other work after every 512 keys. */
+/**
+ * Converts CIDs to DHT keys. It yields to the event loop after every 512 keys, because hashing
+ * thousands of keys takes a long time.
+ */
 async function keysOf(cids: Iterable<CID>): Promise<ProvideKey[]> {
   const keys: ProvideKey[] = []
   const turn = yieldEvery(512)

@@ -1,6 +1,7 @@
 /**
- * A client of the DHT of IPFS that only announces. It has a libp2p host of its own, which listens nowhere. So the
- * hundreds of strangers that a query visits never enter the connections, the peer store or the DHT of the node.
+ * An announce-only client for the IPFS DHT. It uses a separate libp2p host that does not listen on
+ * any address, so the hundreds of unknown peers that a query visits never end up in the node's own
+ * connections, peer store or DHT.
  */
 import '../host/polyfill.js'
 import { noise } from '@chainsafe/libp2p-noise'
@@ -20,22 +21,29 @@ import { limitedYamux } from '../host/yamux.js'
 import { encodeProvider, encodeProviderRecord, sendRecords } from './kad.js'
 
 const IPFS_KAD_PROTOCOL = '/ipfs/kad/1.0.0'
-/** A query visits many peers, and has to wait for those that are gone. */
+/**
+ * Timeout for one announcement. It is long because a query visits many peers and has to wait for
+ * those that are offline.
+ */
 const ANNOUNCE_TIMEOUT_MS = 180_000
-/** The messages are small, and need no more than the first window of a stream. */
+/** The stream window size. The messages are small, so the initial window is enough. */
 const WINDOW_BYTES = 256 * 1024
 
 type Client = Libp2p<{ dht: KadDHT }>
 
 export interface IpfsDhtInit {
-  /** That of the node, because peers accept only records that name their sender. */
+  /**
+   * The node's identity. It is needed because peers only accept records whose provider is the
+   * sender.
+   */
   identity: Identity
-  /** Multiaddrs of IPFS nodes that are servers in the DHT. */
+  /** Multiaddrs of IPFS nodes that act as DHT servers. */
   bootstrap: readonly string[]
-  /** Multiaddrs of the node. Records contain only the public ones. */
+  /** The node's multiaddrs. Only the public ones are included in records. */
   addrs: readonly string[]
 }
 
+/** Publishes provider records to the IPFS DHT, so that IPFS nodes can find this node's blocks. */
 export class IpfsDht {
   readonly #libp2p: Client
   readonly #provider: Uint8Array
@@ -46,7 +54,12 @@ export class IpfsDht {
     this.#provider = encodeProvider(libp2p.peerId.toMultihash().bytes, addrBytes)
   }
 
-  /** @throws DpsError FAILED_PRECONDITION without a public address, UNAVAILABLE if no bootstrap peer answers */
+  /**
+   * Creates a client and connects it to the IPFS DHT through one of the bootstrap peers.
+   *
+   * @throws DpsError FAILED_PRECONDITION if the node has no public address, UNAVAILABLE if no
+   *   bootstrap peer responds
+   */
   static async connect(init: IpfsDhtInit, options: AbortOptions = {}): Promise<IpfsDht> {
     const addrs = publicAddrs(init.addrs)
     const bootstrap = init.bootstrap.map(parseMultiaddr)
@@ -60,7 +73,7 @@ export class IpfsDht {
       services: {
         identify: identify(),
         ping: ping(),
-        // By default it ignores the private addresses that peers name.
+        // By default, kad-dht ignores private addresses that peers report.
         dht: kadDHT({ protocol: IPFS_KAD_PROTOCOL, clientMode: true }),
       },
     })
@@ -74,10 +87,10 @@ export class IpfsDht {
   }
 
   /**
-   * Tells the peers that are nearest to the multihash that this node has its block.
+   * Announces this node as a provider of the multihash to the closest peers in the DHT.
    *
-   * @returns the number of peers that have confirmed the record
-   * @throws DpsError UNAVAILABLE if none has, DEADLINE_EXCEEDED
+   * @returns the number of peers that acknowledged the record
+   * @throws DpsError UNAVAILABLE if no peer acknowledged it, DEADLINE_EXCEEDED on timeout
    */
   announce(multihash: Uint8Array, options: AbortOptions = {}): Promise<number> {
     const record = encodeProviderRecord(multihash, this.#provider)
@@ -96,6 +109,7 @@ export class IpfsDht {
     return withDeadline(ANNOUNCE_TIMEOUT_MS, 'the DHT of IPFS', announce, options)
   }
 
+  /** Stops the client's libp2p host and closes its connections. */
   async close(): Promise<void> {
     await this.#libp2p.stop()
   }

@@ -1,11 +1,11 @@
 /**
- * The part of kad-dht's wire format that announcing needs: many ADD_PROVIDER messages on one
- * stream. The format allows this, because each message is independent and a server reads until the
- * stream ends. kad-dht's own client opens a stream for each message.
+ * Implements the subset of kad-dht's wire format that is needed to send many ADD_PROVIDER messages
+ * on one stream. The format allows this because messages are independent and a server reads until
+ * the stream ends. kad-dht's own client opens a new stream for each message.
  *
- * ADD_PROVIDER has no answer, and libp2p resets a stream whose reader is 4 MiB behind. So a PING
- * follows each window of records. The server handles messages in order: its answer to the PING
- * acknowledges all records before it, and provides the back-pressure.
+ * ADD_PROVIDER has no response, and libp2p resets a stream whose reader falls 4 MiB behind. Each
+ * window of records is therefore followed by a PING. The server handles messages in order, so its
+ * response to the PING acknowledges all earlier records and provides backpressure.
  *
  * https://github.com/libp2p/specs/tree/master/kad-dht#rpc-messages
  */
@@ -21,16 +21,25 @@ const FIELD_PROVIDERS = 0x4a
 const PEER_ID = 0x0a
 const PEER_MULTIADDR = 0x12
 
-/** Records before each PING, about 35 KB. */
+/** Number of records sent before each PING, about 35 KB in total. */
 const WINDOW_RECORDS = 256
-/** The peer stores one window while the next one is on its way. */
+/**
+ * Maximum number of unacknowledged windows. With two, the peer can store one window while the next
+ * is in transit.
+ */
 const WINDOWS_IN_FLIGHT = 2
-/** Time in which a healthy peer stores a window. */
+/** Timeout for a peer to store and acknowledge one window of records. */
 const WINDOW_TIMEOUT_MS = 20_000
-/** An answer to a PING is never larger. A peer that sends more doesn't speak kad. */
+/**
+ * Maximum size, in bytes, of a response to a PING. A peer that sends more does not implement the
+ * kad protocol.
+ */
 const ANSWER_BYTES_MAX = 4096
 
-/** Encodes this node's peer id and addresses. The result is the same in every record. */
+/**
+ * Encodes this node's peer id and addresses as a provider field, which can be reused in every
+ * record.
+ */
 export function encodeProvider(peerIdBytes: Uint8Array, addrs: readonly Uint8Array[]): Uint8Array {
   const peer = concat([
     field(PEER_ID, peerIdBytes),
@@ -39,7 +48,7 @@ export function encodeProvider(peerIdBytes: Uint8Array, addrs: readonly Uint8Arr
   return field(FIELD_PROVIDERS, peer)
 }
 
-/** One length-prefixed ADD_PROVIDER message. */
+/** Encodes one length-prefixed ADD_PROVIDER message. */
 export function encodeProviderRecord(multihash: Uint8Array, provider: Uint8Array): Uint8Array {
   const type = Uint8Array.of(FIELD_TYPE, TYPE_ADD_PROVIDER)
   return delimited([type, field(FIELD_KEY, multihash), provider])
@@ -48,9 +57,9 @@ export function encodeProviderRecord(multihash: Uint8Array, provider: Uint8Array
 const PING = delimited([Uint8Array.of(FIELD_TYPE, TYPE_PING)])
 
 /**
- * Sends the records over one stream and closes it.
- * @returns how many records the peer acknowledged, counted from the front. After a failure this is
- * less than all of them, and `error` is set. Throws only when aborted.
+ * Sends the records over a single stream and then closes the stream. Throws only if aborted.
+ * @returns the number of records that the peer acknowledged, counted from the start. After a
+ *   failure, this is less than the total and `error` is set.
  */
 export async function sendRecords(
   openStream: (options: AbortOptions) => Promise<Stream>,
@@ -82,7 +91,7 @@ export async function sendRecords(
   return error === undefined ? { acknowledged } : { acknowledged, error }
 }
 
-/** Counts the answers to PINGs. Their content is not needed. */
+/** Counts the responses to PINGs, ignoring their content. */
 class AckReader {
   count = 0
   readonly #stream: Stream

@@ -1,10 +1,13 @@
-/** Arithmetic in the DHT's key space: the place of a key, and the peers close to it. */
+/**
+ * Arithmetic in the DHT's key space: computes the position of a key and finds the peers closest to
+ * it.
+ */
 import { createHash } from 'node:crypto'
 import { base32 } from 'multiformats/bases/base32'
 
 /**
- * A key to announce: the multihash, its text form (which names the stored records), and its place
- * in the key space.
+ * A key to announce, consisting of the multihash, its text form (which identifies the stored
+ * records), and its position in the key space.
  */
 export interface ProvideKey {
   multihash: Uint8Array
@@ -17,21 +20,26 @@ export interface KadPeer {
   kadId: Uint8Array
 }
 
-/** The place of a key or a peer id in the key space: the sha2-256 of its multihash. */
+/**
+ * Returns the position of a key or peer id in the DHT key space, which is the sha2-256 hash of its
+ * multihash.
+ */
 export function kadIdOf(multihash: Uint8Array): Uint8Array {
   return createHash('sha256').update(multihash).digest()
 }
 
+/** Encodes a multihash in base32, the form in which it appears in database keys. */
 export function textOf(multihash: Uint8Array): string {
   return base32.baseEncode(multihash)
 }
 
+/** Builds a {@link ProvideKey} from the base32 text of a multihash. */
 export function provideKey(text: string): ProvideKey {
   const multihash = base32.baseDecode(text)
   return { multihash, text, kadId: kadIdOf(multihash) }
 }
 
-/** Number of leading bits that `a` and `b` have in common. */
+/** Returns the number of leading bits that `a` and `b` have in common. */
 export function commonPrefixBits(a: Uint8Array, b: Uint8Array): number {
   for (let at = 0; at < a.length; at++) {
     const difference = (a[at] ?? 0) ^ (b[at] ?? 0)
@@ -41,14 +49,15 @@ export function commonPrefixBits(a: Uint8Array, b: Uint8Array): number {
 }
 
 /**
- * Finds how many of the sorted keys, beginning at `start`, can use the result of one query.
+ * Finds how many of the sorted keys, beginning at `start`, can share the result of one DHT query.
  * `closest` is that result: the `k` peers closest to the first key.
  *
- * Fewer than `k` peers are the whole swarm, so they serve all keys. Otherwise take the shortest
- * prefix that the first key shares with one of the peers. Every peer that shares a longer prefix
- * with the first key is in `closest`, so `closest` serves every key that shares this longer prefix.
+ * If there are fewer than `k` peers, they are the whole swarm and serve all keys. Otherwise, take
+ * the shortest prefix that the first key shares with one of the peers. Every peer that shares a
+ * longer prefix with the first key is in `closest`, so `closest` serves every key that shares this
+ * longer prefix.
  *
- * @returns the index after the last such key
+ * @returns the index after the last key that can share the result
  */
 export function regionEnd(
   keys: readonly ProvideKey[],
@@ -67,7 +76,7 @@ export function regionEnd(
   return end
 }
 
-/** The `k` of these peers that are nearest to `kadId` by XOR distance. */
+/** Returns the `k` peers that are closest to `kadId` by XOR distance. */
 export function nearest(kadId: Uint8Array, peers: readonly KadPeer[], k: number): KadPeer[] {
   if (peers.length <= k) return [...peers]
   return [...peers].sort((a, b) => compareDistance(kadId, a.kadId, b.kadId)).slice(0, k)

@@ -1,9 +1,10 @@
 /**
- * The schedule of announcements: which keys this node announces, and when each is due. It is stored
- * on disk and survives a restart.
+ * The announcement schedule, which records the keys that this node announces and when each is due.
+ * It is stored on disk and survives restarts.
  *
- * Rows: `k<key>` → due time (8 bytes, big-endian milliseconds), and `t<due time, 16 hex
- * digits><key>` → empty, which sorts the keys by due time. `<key>` is the multihash in base32.
+ * Each key has two rows. `k<key>` holds the due time (8 bytes, big-endian milliseconds).
+ * `t<due time, 16 hex digits><key>` is empty and orders the keys by due time. `<key>` is the
+ * multihash in base32.
  */
 
 import { type Clock, HOUR_MS, SerialQueue, type Table, type TableOp } from '../../base/index.js'
@@ -14,23 +15,27 @@ export interface DueKey extends ProvideKey {
 }
 
 export interface ScheduleInit {
-  /** Longest time between two announcements of a key. @default 22 h */
+  /**
+   * Maximum time between two announcements of the same key.
+   * @default 22 h
+   */
   intervalMs?: number
 }
 
 // kad-dht uses the same interval. A record is valid for 48 h.
 const INTERVAL_MS = 22 * 3_600_000
-/** After an announcement, a key is not due again for at least this share of the interval. */
+/** Minimum time between two announcements of the same key, as a fraction of the interval. */
 const GAP_SHARE = 1 / 11
 const BATCH_KEYS = 1000
 
+/** A persistent queue of DHT keys, ordered by the time at which each must next be announced. */
 export class ProvideQueue {
   readonly #table: Table
   readonly #clock: Clock
-  /** Time in which all keys are announced once, in the order of the key space. */
+  /** Length of the cycle in which every key is announced once, in key space order. */
   readonly #cycleMs: number
   readonly #gapMs: number
-  /** Makes one change at a time, because each one reads rows and writes them back. */
+  /** Serializes changes, because each one is a read-modify-write of rows. */
   readonly #changing = new SerialQueue()
   #size = 0
   #waiting = 0
@@ -44,22 +49,22 @@ export class ProvideQueue {
     this.#cycleMs = intervalMs - this.#gapMs
   }
 
-  /** Number of keys that are announced and re-announced. */
+  /** Number of keys in the schedule. */
   get size(): number {
     return this.#size
   }
 
-  /** Number of these keys that are due. */
+  /** Number of keys that are due to be announced. */
   get waiting(): number {
     return this.#waiting
   }
 
-  /** The earliest due time, which may be in the past. */
+  /** The earliest due time of any key, which may be in the past. */
   get nextAtMs(): number | undefined {
     return this.#nextAtMs
   }
 
-  /** Counts all keys again. Needed at the start, and after a failure. */
+  /** Recounts all keys by scanning the table. Must be called at startup and after a failure. */
   recount(): Promise<void> {
     return this.#changing.run(async () => {
       const now = this.#clock.now()
@@ -75,7 +80,10 @@ export class ProvideQueue {
     })
   }
 
-  /** Counts the keys that are due, and reads no others. Needed when time has passed. */
+  /**
+   * Recounts the keys that are due, without reading any others. Call this when keys may have become
+   * due over time.
+   */
   countDue(): Promise<void> {
     return this.#changing.run(async () => {
       let waiting = 0
@@ -86,9 +94,9 @@ export class ProvideQueue {
   }
 
   /**
-   * Adds the keys that are not in the schedule yet, due at `dueAtMs`. The others keep their due
-   * time.
-   * @returns the texts of the added keys
+   * Adds keys to the schedule with the due time `dueAtMs`. Keys that are already scheduled keep
+   * their due time.
+   * @returns the texts of the keys that were added
    */
   add(texts: Iterable<string>, dueAtMs: number): Promise<string[]> {
     return this.#changing.run(async () => {
@@ -106,18 +114,18 @@ export class ProvideQueue {
     })
   }
 
-  /** Resolves when the changes so far are written. */
+  /** Resolves when all changes made so far have been written. */
   settled(): Promise<void> {
     return this.#changing.settled()
   }
 
-  /** Tells for each of these keys whether it is in the schedule. */
+  /** Checks, for each key, whether it is in the schedule. */
   async has(texts: readonly string[]): Promise<boolean[]> {
     const known = await this.#table.getMany(texts.map((text) => `k${text}`))
     return known.map((value) => value !== undefined)
   }
 
-  /** The first batch of keys. In a small schedule, these are all. */
+  /** Returns the first batch of keys, which is all of them if the schedule is small. */
   async first(): Promise<ProvideKey[]> {
     const keys: ProvideKey[] = []
     for await (const [row] of this.#table.iterator({ gte: 'k', lt: 'l', limit: BATCH_KEYS })) {
@@ -126,7 +134,7 @@ export class ProvideQueue {
     return keys
   }
 
-  /** Returns the keys that are due, the longest overdue first. */
+  /** Returns up to `limit` keys that are due, most overdue first. */
   async due(limit: number): Promise<DueKey[]> {
     await this.#changing.settled()
     const due: DueKey[] = []
@@ -138,8 +146,8 @@ export class ProvideQueue {
   }
 
   /**
-   * Schedules the next announcement of keys that were just announced. Keys that were forgotten
-   * meanwhile stay forgotten.
+   * Schedules the next announcement of keys that were just announced. Keys that were removed in the
+   * meantime are not added back.
    * @returns the texts of the keys that are still in the schedule
    */
   done(keys: readonly ProvideKey[]): Promise<string[]> {
@@ -147,7 +155,10 @@ export class ProvideQueue {
     return this.#move(keys, (key) => nextSlot(key.kadId, now, this.#cycleMs, this.#gapMs))
   }
 
-  /** Makes the keys due that were scheduled by a clock that was ahead. Otherwise their records would expire. */
+  /**
+   * Makes keys due immediately if they were scheduled while the clock was set too far ahead.
+   * Otherwise, their records would expire before the next announcement.
+   */
   async recall(): Promise<void> {
     const now = this.#clock.now()
     const gte = `t${hex(now + this.#cycleMs + this.#gapMs + HOUR_MS)}`
@@ -160,11 +171,12 @@ export class ProvideQueue {
     }
   }
 
-  /** Makes keys that could not be announced due again at `dueAtMs`. */
+  /** Reschedules keys that could not be announced for `dueAtMs`. */
   async postpone(keys: readonly ProvideKey[], dueAtMs: number): Promise<void> {
     await this.#move(keys, () => dueAtMs)
   }
 
+  /** Removes keys from the schedule. Keys that are not scheduled are ignored. */
   forget(texts: readonly string[]): Promise<void> {
     return this.#changing.run(async () => {
       const now = this.#clock.now()
@@ -214,7 +226,10 @@ export class ProvideQueue {
     })
   }
 
-  /** No key is due before `#nextAtMs`. A search from the front would walk over all rows that were deleted there. */
+  /**
+   * Updates `#nextAtMs`. The scan starts at its previous value, because no key is due earlier and a
+   * scan from the start would have to skip all the deleted rows.
+   */
   async #findNext(): Promise<void> {
     const gte = `t${hex(this.#nextAtMs ?? 0)}`
     this.#nextAtMs = undefined
@@ -225,9 +240,9 @@ export class ProvideQueue {
 }
 
 /**
- * The next due time of a key. Its place in the key space decides its place in the cycle. So the
- * load is spread evenly, and keys that are due together are neighbours that share their closest
- * peers.
+ * Returns the next due time of a key. The key's position in the key space determines its slot in
+ * the cycle. This spreads the load evenly, and keys that are due together are neighbours with the
+ * same closest peers.
  */
 export function nextSlot(kadId: Uint8Array, nowMs: number, cycleMs: number, gapMs: number): number {
   const place = new DataView(kadId.buffer, kadId.byteOffset).getUint32(0) / 2 ** 32

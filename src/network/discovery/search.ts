@@ -8,25 +8,35 @@ import type { Host } from '../host.js'
 
 export interface Provider {
   peerId: string
-  /** Multiaddrs without the peer id. The host remembers them, so dialling the peer id is enough. */
+  /**
+   * The provider's multiaddrs, without the peer id. The host stores them, so the provider can be
+   * dialled by its id alone.
+   */
   addrs: string[]
 }
 
 export interface FindOptions extends AbortOptions {
-  /** The search ends without an error after this time. @default 10000 */
+  /**
+   * Timeout after which the search ends without an error.
+   * @default 10000
+   */
   timeoutMs?: number
 }
 
 const FIND_TIMEOUT_MS = 10_000
-/** Interval at which the DHT's routing table is checked for peers. A connected peer needs some round trips to get there. */
+/**
+ * Interval at which the DHT routing table is polled for peers. It takes a few round trips for a
+ * newly connected peer to appear there.
+ */
 export const TABLE_POLL_MS = 50
 
 /**
- * Finds peers that claim to have the CID. Each peer is returned once, and this host never. Peers from its own records come
- * first (connected ones before others), then those from the DHT as they arrive. The search ends when the DHT has no more, or
- * at the timeout. If no peer is connected yet, the search waits for the first one.
+ * Finds peers that claim to have the CID. Each peer is yielded once, and this host is never
+ * included. Peers from the local records come first, with connected peers before the others,
+ * followed by results from the DHT as they arrive. The search ends when the DHT has no more results
+ * or the timeout expires. If no peer is connected yet, the search waits for the first connection.
  *
- * @param stopping ends the search without an error
+ * @param stopping a signal that ends the search without an error
  */
 export async function* findInDht(
   host: Host,
@@ -67,8 +77,8 @@ async function* query(
     for (const peer of fresh.sort((a, b) => connected(b) - connected(a))) {
       const peerId = peer.id.toString()
       const addrs = [...new Set(peer.multiaddrs.map((addr) => addr.toString()))]
-      // A peer without addresses can't be dialled. Another record may still name it with
-      // addresses.
+      // Skip a peer without addresses, since it can't be dialled. Another record may still list it
+      // with addresses.
       const isConnected = host.isConnected(peerId)
       if (seen.has(peerId) || (addrs.length === 0 && !isConnected)) continue
       seen.add(peerId)
@@ -78,9 +88,9 @@ async function* query(
   }
 }
 
-/** Whether the routing table of the host's DHT has a peer. */
+/** Checks whether the host's DHT routing table contains at least one peer. */
 export function hasDhtPeers(host: Host): boolean {
-  // Every DHT made by kadDHT() has a routing table, but its public type doesn't declare it.
+  // Every DHT created by kadDHT() has a routing table, but the public type does not declare it.
   const dht = host.libp2p.services.dht as unknown as { routingTable: { readonly size: number } }
   return dht.routingTable.size > 0
 }

@@ -1,15 +1,18 @@
-/** Small messages on a stream, each with its length as a varint before it. */
+/** Small, length-prefixed messages on a stream. */
 import type { Stream } from '@libp2p/interface'
 import { lpStream } from '@libp2p/utils'
 import type { AbortOptions } from '../../base/index.js'
 
 export interface StreamMessages {
-  /** Rejects if the stream ends first, or the message is too large. */
+  /** Reads the next message. Rejects if the stream ends first or the message is too large. */
   read(options?: AbortOptions): Promise<Uint8Array>
   write(message: Uint8Array, options?: AbortOptions): Promise<void>
 }
 
-/** Reads and writes messages on a stream. Each message has its length in bytes before it, as an unsigned varint. */
+/**
+ * Wraps a stream for reading and writing messages. Each message is prefixed with its length in
+ * bytes as an unsigned varint.
+ */
 export function messagesOf(stream: Stream, messageBytesMax: number): StreamMessages {
   const limits = { maxDataLength: messageBytesMax, maxBufferSize: 4 * messageBytesMax }
   const messages = lpStream(stream, limits)

@@ -1,11 +1,11 @@
 /**
- * Frames on a long-lived libp2p stream.
+ * Reads frames from a long-lived libp2p stream. A frame has this layout:
  *
  *     u32 big-endian header length | u32 big-endian body length | header | raw body
  *
- * Frames have back-pressure in both directions. A reader on hold pauses the stream,
- * so the sender's yamux window runs empty. The writer hands over a frame only while the stream's
- * own queue is short. Neither side copies a body.
+ * Backpressure applies in both directions. A reader that is on hold pauses the stream, which
+ * exhausts the sender's yamux window. The writer passes a frame to the stream only while the
+ * stream's own queue is short. Neither side copies frame bodies.
  */
 import type { Stream } from '@libp2p/interface'
 import { Uint8ArrayList } from 'uint8arraylist'
@@ -13,19 +13,19 @@ import { copyBytes, DpsError, toDpsError } from '../../base/index.js'
 
 export const FRAME_PREFIX_BYTES = 8
 
-// A reader on hold buffers what arrives before the sender's window is empty. The limit is high
-// enough that data still flows after a short hold, and far below 4 MiB, at which libp2p resets the
-// stream.
+// A reader on hold buffers up to this many bytes before it pauses the stream. The limit is high
+// enough that data keeps flowing after a short hold, and far below 4 MiB, at which libp2p resets
+// the stream.
 const READ_PAUSE_BYTES = 2 * 1024 * 1024
 const READ_RESUME_BYTES = 1024 * 1024
 
-// If a peer sends one-byte packets, each byte of a frame would keep an object and a whole network
-// buffer in memory. So runs of small pieces are merged.
+// Runs of small pieces are merged. Otherwise, if a peer sent one-byte packets, each byte of a frame
+// would keep an object and a whole network buffer in memory.
 const SMALL_PIECE_BYTES = 1024
 const SMALL_PIECES_MAX = 64
 
-// A packet may hold thousands of small frames. After this many, the reader lets the event loop
-// serve the other peers first.
+// A packet may contain thousands of small frames. After this many, the reader yields to the event
+// loop so that other peers are served too.
 const FRAMES_PER_TURN = 256
 
 export interface FrameLimits {
@@ -34,41 +34,52 @@ export interface FrameLimits {
 }
 
 /**
- * Receives a body as it arrives. No network buffers are kept until the frame is complete: at full
- * speed, their garbage collection would cost more than copying the bytes.
+ * A destination that a frame body is copied to as it arrives. This avoids retaining network buffers
+ * until the frame is complete, since at full speed their garbage collection would cost more than
+ * the copy.
  */
 export interface BodySink {
   /**
-   * At least as long as the body. If it is set to `undefined`, the rest of the body is discarded.
+   * The destination buffer, which must be at least as long as the body. Setting it to `undefined`
+   * discards the rest of the body.
    */
   into: Uint8Array | undefined
 }
 
 export interface FrameReaderInit<H> extends FrameLimits {
-  /** Decodes and checks a header before its body is read. If it throws, the stream ends. */
+  /**
+   * Decodes and validates a frame header before the body is read. If it throws, the reader fails
+   * with that error.
+   */
   onHeader(header: Uint8Array, bodyBytes: number): { header: H; body: 'keep' | 'drop' | BodySink }
   /**
-   * Called for each complete frame. `body` is empty if it was dropped or went to a sink;
-   * `bodyBytes` is its length in any case. If this throws, the stream ends.
+   * Called for each complete frame. `body` is empty if it was dropped or written to a sink, but
+   * `bodyBytes` is always its full length. If this throws, the reader fails with that error.
    */
   onFrame(header: H, body: Uint8ArrayList, bodyBytes: number): void
-  /** The peer closed its side after a complete frame. Our side can still write. */
+  /** Called when the peer closes its side after a complete frame. Our side can still write. */
   onEnd(): void
-  /** The stream can't be used any more: a broken frame, a reset, or closed. Called at most once. */
+  /**
+   * Called at most once, when the stream becomes unusable because of a malformed frame, a reset or
+   * a close.
+   */
   onError(error: DpsError): void
 }
 
 interface CurrentFrame<H> {
   header: H
   bodyBytes: number
-  /** Bytes of the body that were written to the sink. */
+  /** Number of body bytes written to the sink so far. */
   writtenBytes: number
   sink: BodySink | undefined
 }
 
 const NO_SINK: BodySink = { into: undefined }
 
-/** Cuts a stream into frames. Hands them out in order and synchronously, except while on hold. */
+/**
+ * Splits a stream into frames and delivers them synchronously and in order. Delivery is suspended
+ * while the reader is on hold.
+ */
 export class FrameReader<H> {
   readonly #stream: Stream
   readonly #init: FrameReaderInit<H>
@@ -79,7 +90,7 @@ export class FrameReader<H> {
   #headerBytes = -1
   #bodyBytes = 0
   #held = false
-  /** Frames handed out since the event loop last served other work. */
+  /** Number of frames delivered since the reader last yielded to the event loop. */
   #turnFrames = 0
   #yielding = false
   #paused = false
@@ -94,7 +105,7 @@ export class FrameReader<H> {
     this.#init = init
     stream.addEventListener('message', (event) => this.#onData(event.data))
     stream.addEventListener('end', () => {
-      // An abort fires `end` too. The `close` event that follows has the reason.
+      // An abort also fires `end`. The `close` event that follows carries the reason.
       if (stream.status !== 'aborted' && stream.status !== 'reset') this.#onEnd()
     })
     stream.addEventListener('close', (event) => {
@@ -104,12 +115,14 @@ export class FrameReader<H> {
     if (stream.readableEnded) queueMicrotask(() => this.#onEnd())
   }
 
-  /** Bytes received so far. It stays the same while a peer stalls inside a frame. */
+  /**
+   * Number of bytes received so far. It stops growing if a peer stalls in the middle of a frame.
+   */
   get receivedBytes(): number {
     return this.#received
   }
 
-  /** Whether only a part of a frame has arrived. */
+  /** Whether a frame has been partially received. */
   get midFrame(): boolean {
     return this.#isInFrame || (!this.#isOnHold && this.#buffered > 0)
   }
@@ -132,14 +145,14 @@ export class FrameReader<H> {
   }
 
   /**
-   * Pauses before the next frame; a frame that has begun is still completed. The sender has to
-   * wait.
+   * Suspends delivery before the next frame, which applies backpressure to the sender. A frame that
+   * has already started is still completed.
    */
   hold(): void {
     this.#held = true
   }
 
-  /** Ends a `hold`, and hands out the frames that have arrived meanwhile. */
+  /** Resumes delivery after `hold`, starting with the frames that arrived in the meantime. */
   release(): void {
     if (!this.#held) return
     this.#held = false
@@ -184,7 +197,11 @@ export class FrameReader<H> {
     this.#finish()
   }
 
-  /** Takes the next frame from the buffer. @returns false if more bytes are needed */
+  /**
+   * Parses the next frame from the buffer and delivers it.
+   *
+   * @returns false if more bytes are needed
+   */
   #step(): boolean {
     if (this.#current === undefined) {
       if (this.#headerBytes < 0 && !this.#readPrefix()) return false
@@ -238,7 +255,8 @@ export class FrameReader<H> {
   }
 
   /**
-   * Removes the first `count` bytes from the buffer. Returns views on the network's own buffers.
+   * Removes the first `count` bytes from the buffer and returns them as views of the network
+   * buffers, without copying.
    */
   #take(count: number): Uint8Array[] {
     const taken: Uint8Array[] = []
@@ -267,7 +285,11 @@ export class FrameReader<H> {
     return pieces.length === 1 ? pieces[0]! : Buffer.concat(pieces)
   }
 
-  /** Pauses or resumes the stream. @returns true if resuming delivered more data to parse */
+  /**
+   * Pauses or resumes the stream, depending on the hold state and the number of buffered bytes.
+   *
+   * @returns true if resuming delivered more data to parse
+   */
   #adjustFlow(): boolean {
     if (this.#done || !readable(this.#stream)) return false
     const isOnHold = this.#isOnHold && !this.#isInFrame
@@ -288,7 +310,7 @@ export class FrameReader<H> {
     this.#finish()
   }
 
-  /** Reports the end of the stream, after all buffered frames were handed out. */
+  /** Reports the end of the stream once all buffered frames have been delivered. */
   #finish(): void {
     if (!this.#ended || this.#done || this.#parsing) return
     if (this.#isOnHold && !this.#isInFrame && this.#buffered > 0) return
@@ -315,7 +337,8 @@ function readable(stream: Stream): boolean {
 }
 
 /**
- * The peer broke the format. INVALID_ARGUMENT distinguishes this from a lost stream (UNAVAILABLE).
+ * Creates the error for a malformed frame. The code INVALID_ARGUMENT distinguishes it from a lost
+ * stream, which is UNAVAILABLE.
  */
 function brokenFrame(what: string): DpsError {
   return new DpsError('INVALID_ARGUMENT', `frame: ${what}`)

@@ -1,9 +1,11 @@
 /**
- * Keeps the queue of a slow line short, so that small calls pass large transfers on the same connection.
+ * Keeps the send queue of a slow network link short, so that small calls are not stuck behind large
+ * transfers on the same connection.
  *
- * Without it, each stream puts a megabyte into the buffers of the socket and the router, and everything else waits behind
- * that. So the bytes in flight are limited by a window that follows the queueing delay, as in LEDBAT (RFC 6817). A ping of
- * yamux follows the data, and its answer acknowledges all of it. See docs/decisions/0136.
+ * Without this, each stream would put a megabyte into the socket and router buffers, and all other
+ * traffic would wait behind it. The bytes in flight are therefore limited by a window that adapts
+ * to the queueing delay, as in LEDBAT (RFC 6817). A yamux ping follows the data, and its response
+ * acknowledges everything sent before it. See docs/decisions/0136.
  */
 import type { Stream, StreamMuxer } from '@libp2p/interface'
 import { type MonotonicClock, systemClock } from '../../base/index.js'
@@ -13,35 +15,48 @@ const SLICE_BYTES_MIN = 1024
 const WINDOW_BYTES_MIN = 2 * SLICE_BYTES_MIN
 const FIRST_WINDOW_BYTES = 16 * 1024
 const WINDOW_BYTES_MAX = 8 * 1024 * 1024
-/** After a pause, the line may be another one (RFC 5681, 4.1). */
+/**
+ * Idle time after which the window and base round-trip time are reset, because the network path may
+ * have changed (RFC 5681, 4.1).
+ */
 const IDLE_MS = 2_000
-/** A write of this size is a call or an answer, and doesn't wait for a full window. */
+/**
+ * Writes up to this size, in bytes, are assumed to be requests or responses, and are sent even if
+ * the window is full.
+ */
 const SMALL_BYTES = 2 * 1024
-/** The ids of yamux's own pings begin at 0. */
+/** The id of the send window's pings. It is far from yamux's own ping ids, which start at 0. */
 const PING_ID = 2 ** 31 - 1
 
-/** Sends at most this many bytes. @returns how many it has sent */
+/**
+ * Sends up to `maxBytes` of pending data.
+ *
+ * @returns the number of bytes sent
+ */
 type Sender = (maxBytes: number) => number
 
 interface Ping {
   atMs: number
-  /** The bytes that were sent before it, and how many of them were in flight. */
+  /**
+   * Total number of bytes sent before the ping. `flyingBytes` is how many of them were still
+   * unacknowledged.
+   */
   sentBytes: number
   flyingBytes: number
 }
 
-/** The sending side of one connection. */
+/** A delay-based congestion window that limits the bytes in flight on one connection. */
 export class SendWindow {
   readonly #sendPing: () => void
   readonly #clock: MonotonicClock
-  /** The answers come in the same order. */
+  /** The outstanding pings, oldest first. Responses arrive in the same order. */
   readonly #pings: Ping[] = []
   readonly #waiting = new Set<Sender>()
   #bytes = FIRST_WINDOW_BYTES
   #sentBytes = 0
   #pingedBytes = 0
   #ackedBytes = 0
-  /** The round trip without a queue of our own. */
+  /** The base round-trip time, without any queueing delay caused by our own data. */
   #baseMs = Infinity
   #activeAtMs = 0
 
@@ -50,7 +65,11 @@ export class SendWindow {
     this.#clock = clock
   }
 
-  /** Calls `send` once, as soon as there is room. Senders take turns. @param sizeBytes how many it has left */
+  /**
+   * Calls `send` once, as soon as the window has capacity. Waiting senders are served in turn.
+   *
+   * @param sizeBytes the number of bytes that the sender has left to send
+   */
   request(sizeBytes: number, send: Sender): void {
     const isIdle =
       this.#pings.length === 0 && this.#clock.monotonicMs() - this.#activeAtMs > IDLE_MS
@@ -61,19 +80,25 @@ export class SendWindow {
     const isSmall = sizeBytes <= SMALL_BYTES && this.#flyingBytes < this.#bytes + 4 * SMALL_BYTES
     if (isSmall) this.#send(send, SMALL_BYTES)
     else {
-      // This ping measures the line before any data is in its queue.
+      // This ping measures the base round-trip time before any data is queued.
       if (this.#baseMs === Infinity && this.#pings.length === 0) this.#ping()
       this.#waiting.add(send)
     }
     this.#sendWaiting()
   }
 
-  /** Forgets a sender that waits. A peer that answers no ping would otherwise keep it for ever. */
+  /**
+   * Removes a waiting sender. Without this, a peer that never responds to pings would keep the
+   * sender in memory forever.
+   */
   withdraw(send: Sender): void {
     this.#waiting.delete(send)
   }
 
-  /** Call it for each answer to a ping. */
+  /**
+   * Handles a ping response by acknowledging the data sent before the ping and adjusting the
+   * window. Must be called for every response.
+   */
   onAnswer(): void {
     const ping = this.#pings.shift()
     if (ping === undefined) return
@@ -81,13 +106,15 @@ export class SendWindow {
     const tookMs = this.#activeAtMs - ping.atMs
     const ackedBytes = ping.sentBytes - this.#ackedBytes
     this.#ackedBytes = ping.sentBytes
-    // A queue that stays with so few bytes is that of other programs. Giving way to it would starve this connection.
+    // A delay that persists with so few bytes in flight is caused by other programs. Yielding to
+    // them would starve this connection.
     const isForeign =
       this.#bytes === WINDOW_BYTES_MIN &&
       ping.flyingBytes <= 2 * WINDOW_BYTES_MIN &&
       tookMs > this.#baseMs + TARGET_DELAY_MS
     this.#baseMs = isForeign ? tookMs : Math.min(this.#baseMs, tookMs)
-    // Over one round trip, the window is scaled to what the line holds with the target delay. Without a queue, it doubles.
+    // Over one round trip, the window is scaled to what the link can hold at the target delay. If
+    // there is no queueing delay, it doubles.
     const hasQueue = tookMs - this.#baseMs > TARGET_DELAY_MS / 4
     const factor = hasQueue ? Math.min(2, (this.#baseMs + TARGET_DELAY_MS) / tookMs) : 2
     const wasUsed = 2 * ping.flyingBytes >= this.#bytes
@@ -108,7 +135,7 @@ export class SendWindow {
       this.#waiting.delete(send)
       this.#send(send)
     }
-    // Without an answer to come, nothing would open the window again.
+    // Without an outstanding ping, nothing would ever reopen the window.
     if (this.#waiting.size > 0 && this.#pings.length === 0) this.#ping()
   }
 
@@ -127,7 +154,10 @@ export class SendWindow {
   }
 }
 
-/** Members of yamux's muxer that its interface doesn't show. Its own `ping` allows only one at a time. */
+/**
+ * Internal methods of the yamux muxer that are not part of its public interface. They are needed
+ * because the public `ping` allows only one ping at a time.
+ */
 interface PingingMuxer extends StreamMuxer {
   sendPing(id: number): void
   handlePingResponse(id: number): void
@@ -136,19 +166,24 @@ interface PingingMuxer extends StreamMuxer {
 
 const windows = new WeakMap<Stream, SendWindow>()
 
-/** The window of the stream's connection. Undefined unless that uses yamux. */
+/**
+ * Returns the send window of the stream's connection, or undefined if the connection does not use
+ * yamux.
+ */
 export function sendWindowOf(stream: Stream): SendWindow | undefined {
   return windows.get(stream)
 }
 
-/** Gives a new muxer of yamux its window. Only the streams that ask for it are limited. */
+/**
+ * Attaches a send window to a new yamux muxer. The window only limits streams that opt in to it.
+ */
 export function addSendWindow(yamux: StreamMuxer): void {
   const muxer = yamux as PingingMuxer
   const window = new SendWindow(() => {
     try {
       muxer.sendPing(PING_ID)
     } catch {
-      // The connection has ended, and its streams with it.
+      // The connection has closed, along with all of its streams.
     }
   })
   const handlePingResponse = muxer.handlePingResponse.bind(muxer)

@@ -1,31 +1,43 @@
-/** A libp2p stream in the form of a socket, so that the HTTP client and server of Node.js can use it. */
+/**
+ * Adapts a libp2p stream to the socket interface, so that the Node.js HTTP client and server can
+ * use it.
+ */
 import { Duplex } from 'node:stream'
 import type { Stream } from '@libp2p/interface'
 import { Uint8ArrayList } from 'uint8arraylist'
 import { DpsError, doneWith, handOver } from '../../base/index.js'
 import { sendWindowOf } from './send-window.js'
 
-/** More than one packet of noise, so that a reader that keeps up never pauses the stream. */
+/**
+ * The socket's high-water mark. It is larger than one Noise packet, so that a reader that keeps up
+ * never pauses the stream.
+ */
 const BUFFER_BYTES = 256 * 1024
 
 /**
- * Has back-pressure in both directions, and shares the `SendWindow` of its connection. A reset by the peer ends the readable side after the bytes that have
- * arrived, so the protocol on top must notice an incomplete message by itself.
+ * A Node.js socket backed by a libp2p stream. It applies backpressure in both directions and shares
+ * the `SendWindow` of its connection. If the peer resets the stream, the readable side simply ends
+ * after the bytes that have arrived, so the protocol on top must detect truncated messages itself.
  */
 export class StreamSocket extends Duplex {
-  /** Grows with each byte in either direction. */
+  /** Total number of bytes sent and received. */
   trafficBytes = 0
   #stream: Stream | undefined
   readonly #opening: Promise<Stream>
   #isFull = false
-  /** Ends the write that waits for the peer. */
+  /** The completion callback of the pending write. */
   #onSent: ((error?: Error) => void) | undefined
-  /** The rest of that write, which the stream has not got yet. */
+  /** The part of the pending write that has not been passed to the stream yet. */
   #unsent = new Uint8ArrayList()
-  /** Set while that write waits for the window. */
+  /** Cancels the pending write's wait for the send window. Set only while it is waiting. */
   #withdraw: (() => void) | undefined
 
-  /** @param stream if the promise rejects, the socket is destroyed with its error */
+  /**
+   * Wraps a stream, which may still be opening.
+   *
+   * @param stream the stream or a promise for it. If the promise rejects, the socket is destroyed
+   *   with its error
+   */
   constructor(stream: Stream | Promise<Stream>) {
     super({ allowHalfOpen: false, highWaterMark: BUFFER_BYTES })
     this.#opening = Promise.resolve(stream)
@@ -33,11 +45,14 @@ export class StreamSocket extends Duplex {
       (opened) => this.#attach(opened),
       (error) => this.destroy(error),
     )
-    // The `close` event follows. Without a listener, an error would end the process.
+    // Without a listener, an error would crash the process. A `close` event follows anyway.
     this.on('error', () => {})
   }
 
-  /** Whether a buffer may be freed when its write has ended. True for yamux, but QUIC reads the buffer later. */
+  /**
+   * Whether a buffer may be freed as soon as its write has completed. This is true for yamux, but
+   * not for QUIC, which reads the buffer later.
+   */
   get keepsNoWrites(): boolean {
     return this.#stream !== undefined && sendWindowOf(this.#stream) !== undefined
   }
@@ -55,7 +70,8 @@ export class StreamSocket extends Duplex {
     })
     stream.addEventListener('end', () => this.push(null))
     if (stream.readableEnded) this.push(null)
-    // A stream dispatches this inside its send loop, which ignores data that is sent from there.
+    // The stream dispatches this event inside its send loop, which ignores data sent from there, so
+    // defer to a microtask.
     stream.addEventListener('idle', () => queueMicrotask(() => this.#goOn(stream)))
     stream.addEventListener('close', () => {
       if (stream.status === 'aborted') this.destroy(closedError())
@@ -66,26 +82,36 @@ export class StreamSocket extends Duplex {
   #deliver(stream: Stream, piece: Uint8Array): void {
     if (this.push(piece) || this.#isFull) return
     this.#isFull = true
-    // A stream that is paused while it is being resumed would let the peer go on sending.
+    // Defer the pause, because pausing a stream while it is being resumed would let the peer keep
+    // sending.
     queueMicrotask(() => {
       if (this.#isFull && stream.readStatus === 'readable') stream.pause()
     })
   }
 
+  /** Resumes the underlying stream when the consumer wants more data. */
   override _read(): void {
     this.#isFull = false
     if (this.#stream?.readStatus === 'paused') this.#stream.resume()
   }
 
+  /**
+   * Sends the buffered chunks through the send window, and calls `done` once the stream has passed
+   * all of them on.
+   */
   override _writev(chunks: { chunk: Buffer }[], done: (error?: Error) => void): void {
-    // The caller may free its buffers after `done`. The muxer has encrypted or copied what it has taken by then.
+    // The caller may free its buffers after `done`. By then, the muxer has encrypted or copied the
+    // data.
     this.#unsent.appendAll(chunks.map(({ chunk }) => chunk))
     this.#onSent = done
     if (this.#stream !== undefined) this.#goOn(this.#stream)
     else this.#opening.then((stream) => this.#goOn(stream), ignore)
   }
 
-  /** Sends the next slice of the current write, or ends it, once the stream has passed on all earlier bytes. */
+  /**
+   * Sends the next slice of the pending write, or completes the write if nothing is left. Does
+   * nothing until the stream has flushed all earlier bytes.
+   */
   #goOn(stream: Stream): void {
     if (this.#withdraw || stream.writeBufferLength > 0) return
     if (this.#unsent.length === 0) {
@@ -99,7 +125,11 @@ export class StreamSocket extends Duplex {
     else send(Infinity)
   }
 
-  /** @returns the number of bytes that it has sent */
+  /**
+   * Sends up to `maxBytes` of the pending write.
+   *
+   * @returns the number of bytes sent
+   */
   #send(stream: Stream, maxBytes: number): number {
     const length = Math.min(maxBytes, this.#unsent.length)
     const slice = this.#unsent.sublist(0, length)
@@ -123,6 +153,7 @@ export class StreamSocket extends Duplex {
     done?.(error)
   }
 
+  /** Closes the write side of the stream, ignoring any errors. */
   override _final(done: () => void): void {
     this.#opening
       .then((stream) => stream.close())
@@ -132,18 +163,20 @@ export class StreamSocket extends Duplex {
       )
   }
 
+  /** Discards unsent data and resets the stream. */
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
     this.#unsent = new Uint8ArrayList()
     this.#withdraw?.()
     try {
-      // The reset follows the bytes that were sent. Does nothing if both sides have closed.
+      // The reset is delivered after the bytes already sent. It does nothing if both sides have
+      // closed.
       this.#stream?.abort(closedError())
     } finally {
       done(error)
     }
   }
 
-  /** Destroys the socket now, but tells the peer only after this time. */
+  /** Destroys the socket immediately, but delays resetting the peer's stream by `resetAfterMs`. */
   destroyQuietly(resetAfterMs: number): void {
     const stream = this.#stream
     this.#stream = undefined
@@ -151,11 +184,13 @@ export class StreamSocket extends Duplex {
     setTimeout(() => stream?.abort(closedError()), resetAfterMs).unref()
   }
 
+  /** Destroys the socket after all pending data has been written, like `net.Socket.destroySoon`. */
   destroySoon(): void {
     this.end(() => this.destroy())
   }
 
-  // The connection below the stream has its own timeouts and keeps the process alive.
+  // These socket methods are no-ops, because the underlying connection has its own timeouts and
+  // keeps the process alive.
   readonly setTimeout = () => this
   readonly setKeepAlive = () => this
   readonly setNoDelay = () => this
@@ -163,11 +198,15 @@ export class StreamSocket extends Duplex {
   readonly unref = () => this
 }
 
-/** A frame has up to 32 pieces. One copy costs less than passing each of them through all readers. */
+/**
+ * Concatenates the pieces of a frame. A frame has up to 32 pieces, and one copy costs less than
+ * passing each piece through all readers.
+ */
 function joined(pieces: Uint8Array[]): Uint8Array {
   if (pieces.length === 1) return pieces[0]!
   const bytes = Buffer.concat(pieces)
-  // The bytes before a piece would be those of other streams.
+  // Only release pieces that start their buffer, because any bytes before a piece belong to other
+  // streams.
   for (const piece of pieces) if (piece.byteOffset === 0) doneWith(piece)
   handOver(bytes)
   return bytes

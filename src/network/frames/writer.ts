@@ -1,34 +1,34 @@
-/** Writes frames to a long-lived libp2p stream. For the format see `reader.ts`. */
+/** Writes frames to a long-lived libp2p stream. See `reader.ts` for the frame format. */
 import type { Stream } from '@libp2p/interface'
 import { Uint8ArrayList } from 'uint8arraylist'
 import { FRAME_PREFIX_BYTES } from './reader.js'
 
-// Bytes that may wait in the stream's own queue. If more wait, the peer or the socket is the
-// bottleneck. It is enough to keep sending until yamux's next window update. A frame may exceed it
-// by its own length.
+// Maximum number of bytes buffered in the stream's own queue, which one frame may exceed by its own
+// length. This is enough to keep sending until the next yamux window update. If more is buffered,
+// the peer or the socket is the bottleneck.
 const WRITE_QUEUE_BYTES = 1024 * 1024
 
-// yamux reads a whole data frame before it passes on any of it, and noise encrypts 65,519 bytes at
-// a time. A piece fills exactly four noise packets, including yamux's header of 12 bytes. This
-// keeps the buffers on both sides small, and avoids tiny packets.
+// yamux reads a whole data frame before it passes any of it on, and Noise encrypts 65,519 bytes at
+// a time. A piece of this size, plus the 12-byte yamux header, fills exactly four Noise packets.
+// This keeps the buffers on both sides small and avoids tiny packets.
 const SEND_PIECE_BYTES = 4 * 65_519 - 12
 
-// Frames up to this size overtake bulk frames, and are sent together in one write.
+// Frames up to this size take priority over bulk frames, and are combined into a single write.
 const SMALL_FRAME_BYTES = 16 * 1024
-// Bytes of small frames that may overtake a waiting bulk frame, so that they can't delay it for
-// ever.
+// Maximum number of bytes of small frames that may overtake a queued bulk frame, so that they can't
+// starve it.
 const SMALL_BURST_BYTES = 64 * 1024
 
 export interface OutgoingFrame {
   header: Uint8Array
   body?: Uint8Array | Uint8ArrayList | undefined
   /**
-   * Sends the frame in order with the bulk frames, even if it is small.
+   * If true, the frame is sent in order with the bulk frames even if it is small.
    * @default depends on its size
    */
   bulk?: boolean
   /**
-   * Called exactly once: with `true` when the frame was handed to the connection, with `false` when
+   * Called exactly once, with `true` when the frame has been handed to the connection or `false` if
    * it was dropped.
    */
   onReleased?: ((sent: boolean) => void) | undefined
@@ -41,8 +41,9 @@ interface Queued {
 }
 
 /**
- * Writes frames to a stream: small ones first, bulk ones in the order given. About 1 MiB plus one
- * frame can wait in the stream's own queue. Frames written in the same turn are sent together.
+ * Writes frames to a stream. Small frames are sent first, and bulk frames are sent in the order
+ * they were written. At most about 1 MiB plus one frame is buffered in the stream's own queue.
+ * Frames written in the same turn of the event loop are sent together.
  */
 export class FrameWriter {
   readonly #stream: Stream
@@ -57,8 +58,8 @@ export class FrameWriter {
 
   constructor(stream: Stream) {
     this.#stream = stream
-    // The stream dispatches `idle` inside its send loop, which ignores data that is sent from
-    // there. So sending always happens in a microtask.
+    // The stream dispatches `idle` inside its send loop, which ignores data sent from there, so
+    // sending is always deferred to a microtask.
     const wake = () => {
       if (!this.#isEmpty) this.#schedule()
     }
@@ -72,8 +73,8 @@ export class FrameWriter {
   }
 
   /**
-   * Queues a frame. The returned function takes it back, and returns `false` if it was sent
-   * already.
+   * Queues a frame for sending. The returned function removes the frame from the queue, or returns
+   * `false` if it has already been sent.
    */
   write(frame: OutgoingFrame): () => boolean {
     const bytes = FRAME_PREFIX_BYTES + frame.header.byteLength + (frame.body?.byteLength ?? 0)
@@ -90,8 +91,9 @@ export class FrameWriter {
   }
 
   /**
-   * Milliseconds since data last moved, while some is waiting. Call it regularly: it compares with
-   * the state of the previous call.
+   * Returns the number of milliseconds for which pending data has made no progress, or 0 if nothing
+   * is pending. It must be called periodically, because it compares the current state with that of
+   * the previous call.
    */
   stalledMs(nowMs: number): number {
     const below = writable(this.#stream) ? this.#stream.writeBufferLength : 0
@@ -104,7 +106,7 @@ export class FrameWriter {
     return nowMs - lastSeen.sinceMs
   }
 
-  /** Resolves when every frame written so far was handed to the connection or dropped. */
+  /** Resolves when every frame written so far has been handed to the connection or dropped. */
   flushed(): Promise<void> {
     if (this.#isEmpty) return Promise.resolve()
     return new Promise((resolve) => {
@@ -116,7 +118,7 @@ export class FrameWriter {
     })
   }
 
-  /** Drops all queued frames, and every frame that is written later. */
+  /** Shuts the writer down, dropping all queued frames and any that are written later. */
   end(): void {
     if (this.#ended) return
     this.#ended = true
@@ -182,8 +184,8 @@ export class FrameWriter {
   }
 
   /**
-   * Takes small frames up to the burst limit, otherwise bulk frames; at least one frame if any
-   * waits.
+   * Dequeues the next batch of frames: small frames up to the burst limit, or otherwise bulk
+   * frames. The batch is empty only if no frames are queued.
    */
   #nextBatch(): Queued[] {
     const batch: Queued[] = []

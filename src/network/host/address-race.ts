@@ -1,7 +1,7 @@
 /**
- * Connects to a peer at whichever of its addresses works first (Happy Eyeballs, RFC 8305). Nodes and devices make all
- * their direct connections this way, because peers also announce addresses that silently drop packets: those of Docker
- * bridges, of VPNs and of networks that they have left.
+ * Connects to a peer using whichever of its addresses works first (Happy Eyeballs, RFC 8305). Nodes
+ * and devices make all direct connections this way, because peers also advertise addresses that
+ * silently drop packets, such as those of Docker bridges, VPNs and networks that they have left.
  */
 import type { Connection, Transport, Upgrader } from '@libp2p/interface'
 import type { Multiaddr } from '@multiformats/multiaddr'
@@ -10,17 +10,21 @@ import { mostInformative } from './errors.js'
 import { withMembers } from './proxy.js'
 import { isQuic } from './quic.js'
 
-/** Time after which the next address is tried beside the earlier ones. */
+/** Delay before the next address is tried in parallel with the earlier ones. */
 const NEXT_ADDR_MS = 100
 /**
- * The same while an earlier address has accepted the socket and is in its handshake, so that a busy peer isn't made
- * to do one handshake for each of its addresses. QUIC also waits this long for TCP, which is faster.
+ * Delay before the next address is tried while an earlier attempt is in its handshake. This longer
+ * delay spares a busy peer from performing one handshake for each of its addresses. QUIC attempts
+ * also give TCP this head start, because TCP is faster.
  */
 const HEAD_START_MS = 1000
-/** Maximum number of attempts that run or wait in one race. Addresses come from other peers. */
+/**
+ * Maximum number of running and queued attempts in one race. It is limited because the addresses
+ * come from other peers.
+ */
 const ATTEMPTS_MAX = 48
 
-/** The parts of libp2p that open a connection. */
+/** The libp2p components that are needed to open a connection. */
 export interface RaceComponents {
   upgrader: Upgrader
   transportManager: { dialTransportForMultiaddr(addr: Multiaddr): Transport | undefined }
@@ -33,18 +37,25 @@ interface Attempt {
   isInHandshake: boolean
 }
 
-/** One race. Addresses can be added while it runs. Call {@link add} right after the constructor. */
+/**
+ * Dials several addresses of one peer at staggered times and keeps the first connection that
+ * succeeds. Call {@link add} immediately after construction. More addresses can be added while the
+ * race is running.
+ */
 export class AddressRace {
   /**
-   * The first connection that is established. All other attempts are then cancelled. Rejects with the signal's reason,
-   * or with the transport's error for the first address that didn't merely time out.
+   * Resolves with the first connection that is established, at which point all other attempts are
+   * cancelled. Rejects with the signal's reason, or with the transport error of the first address
+   * that failed for a reason other than a timeout.
    */
   readonly winner: Promise<Connection>
   readonly #parts: RaceComponents
   readonly #attemptMs: number
   readonly #waiting = new Map<string, Multiaddr>()
   readonly #running = new Map<string, Attempt>()
-  /** Has an entry for each address that was started, which is undefined until it fails. */
+  /**
+   * The error of each address that has been tried. The value is undefined until an attempt fails.
+   */
   readonly #errors = new Map<string, unknown>()
   readonly #settle: { resolve(connection: Connection): void; reject(error: unknown): void }
   #lookups = 0
@@ -52,7 +63,11 @@ export class AddressRace {
   #timer: NodeJS.Timeout | undefined
   #isOver = false
 
-  /** @param options.attemptMs the time limit for one address, including the handshake */
+  /**
+   * Creates a race without any addresses.
+   *
+   * @param options.attemptMs the timeout for one address, including the handshake
+   */
   constructor(parts: RaceComponents, options: { signal: AbortSignal; attemptMs: number }) {
     const { signal, attemptMs } = options
     this.#parts = parts
@@ -68,8 +83,9 @@ export class AddressRace {
   }
 
   /**
-   * Adds addresses, the most promising one first. They go before those that are still waiting. An address that is being
-   * tried is skipped, and one that has failed is tried again. The race doesn't fail while a promise is pending.
+   * Adds addresses to the race, the most promising one first. They take priority over addresses
+   * that are still queued. An address that is currently being tried is skipped, and one that has
+   * failed is tried again. The race does not fail while a promise passed to this method is pending.
    *
    * @param addrs multiaddrs that end with the peer id, if it is known
    */
@@ -115,9 +131,13 @@ export class AddressRace {
     else this.#fail(this.#lookupError ?? new DpsError('UNAVAILABLE', 'it has no address'))
   }
 
-  /** The time at which this address may start, given the attempts that are running. */
+  /**
+   * Returns the earliest time at which the address `next` may be tried, given the attempts that are
+   * running.
+   */
   #dueMs(next: string): number {
-    // Otherwise each address that accepts sockets and stays silent would add a second.
+    // Only a single handshake gets the head start. Otherwise, each address that accepts connections
+    // but never responds would add a second.
     const handshakes = [...this.#running.values()].filter(({ isInHandshake }) => isInHandshake)
     const ends = [...this.#running].map(([key, { startedMs, isInHandshake }]) => {
       const isPreferred =

@@ -4,6 +4,11 @@ import { peerIdFromString } from '@libp2p/peer-id'
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import { DpsError } from '../../base/index.js'
 
+/**
+ * Parses a multiaddr.
+ *
+ * @throws DpsError INVALID_ARGUMENT with an example address if the text is malformed
+ */
 export function parseMultiaddr(text: string): Multiaddr {
   try {
     return multiaddr(text)
@@ -15,6 +20,11 @@ export function parseMultiaddr(text: string): Multiaddr {
   }
 }
 
+/**
+ * Parses a peer id.
+ *
+ * @throws DpsError INVALID_ARGUMENT with an example id if the text is malformed
+ */
 export function parsePeerId(text: string): PeerId {
   try {
     return peerIdFromString(text)
@@ -26,6 +36,7 @@ export function parsePeerId(text: string): PeerId {
   }
 }
 
+/** Checks whether the text is a valid peer id in its canonical form. */
 export function isPeerId(text: string): boolean {
   try {
     return peerIdFromString(text).toString() === text
@@ -34,14 +45,17 @@ export function isPeerId(text: string): boolean {
   }
 }
 
+/** Returns the last peer id in a multiaddr, or undefined if it contains none. */
 export function peerIdOf(addr: Multiaddr | undefined): string | undefined {
   return addr?.getComponents().findLast(({ name }) => name === 'p2p')?.value
 }
 
+/** Formats a multiaddr without its trailing `/p2p/<peer id>` component. */
 export function withoutPeer(addr: Multiaddr): string {
   return addr.toString().replace(/\/p2p\/[^/]+$/, '')
 }
 
+/** Appends a `/p2p/<peer id>` component to a multiaddr. */
 export function withPeer(addr: string, peerId: string): string {
   return `${addr}/p2p/${peerId}`
 }

@@ -1,6 +1,6 @@
 /**
- * The addresses of other peers. They come from libp2p's peer store, where they expire, and from the
- * known peers, which are kept across restarts.
+ * Looks up the addresses of other peers. They come from libp2p's peer store, where they expire, and
+ * from the list of known peers, which persists across restarts.
  */
 import type { PeerStore } from '@libp2p/interface'
 import type { Multiaddr } from '@multiformats/multiaddr'
@@ -15,6 +15,10 @@ export interface PeerAddressesInit {
   known: Pick<KnownPeers, 'get'>
 }
 
+/**
+ * Reads and updates peer addresses in libp2p's peer store, falling back to the list of known peers
+ * when they have expired.
+ */
 export class PeerAddresses {
   readonly #init: PeerAddressesInit
 
@@ -22,7 +26,7 @@ export class PeerAddresses {
     this.#init = init
   }
 
-  /** Adds addresses from another source, so that the peer can be dialled by its id. */
+  /** Records addresses that were obtained elsewhere, so that the peer can be dialled by its id. */
   async learn(peerId: string, addrs: readonly string[], options: AbortOptions = {}): Promise<void> {
     const multiaddrs = addrs.map(parseMultiaddr)
     await this.#init.peerStore().merge(parsePeerId(peerId), { multiaddrs }, options)
@@ -41,9 +45,9 @@ export class PeerAddresses {
   }
 
   /**
-   * Renews the age of a connected peer's addresses. The peer store counts the age from when it
-   * first saw an address, and ignores later sightings. Removing and adding the addresses restarts
-   * the count.
+   * Resets the expiry of a connected peer's addresses. The peer store measures an address's age
+   * from when it was first seen and ignores later sightings, so the addresses are removed and added
+   * again.
    */
   async renew(peerId: string, listenAddrs: readonly Multiaddr[]): Promise<void> {
     const peerStore = this.#init.peerStore()
@@ -55,8 +59,8 @@ export class PeerAddresses {
   }
 
   /**
-   * Whether an address of the peer is known. If only the peer store has forgotten the peer, its
-   * addresses are restored.
+   * Checks whether any address of the peer is known. If the peer store has forgotten a peer that is
+   * still in the list of known peers, its addresses are restored.
    */
   async isReachable(peerId: string): Promise<boolean> {
     if (peerId === this.#init.self) return true

@@ -1,9 +1,9 @@
 /**
- * Decides which connections a node accepts, and which one it closes when there are too many.
+ * Decides which connections a node accepts, and which one it evicts when there are too many.
  *
- * Peer ids cost nothing, so an attacker could fill any fixed number of places. For this reason a
- * new connection is accepted and replaces an old one. The address with the most connections loses
- * one first, because attackers have few addresses.
+ * Anyone can create peer ids for free, so an attacker could fill any fixed number of slots. A new
+ * connection is therefore accepted and replaces an old one. The IP address with the most
+ * connections loses one first, because attackers have few addresses.
  */
 import type { Socket } from 'node:net'
 import type { Connection, ConnectionGater, MultiaddrConnection } from '@libp2p/interface'
@@ -18,11 +18,14 @@ export interface AdmissionComponents {
   limiter: InboundLimiter
   connections(): Connection[]
   /**
-   * Whether the connection belongs to a cluster member or to a peer that the user connected to.
-   * Such connections are never closed for others.
+   * Checks whether the connection belongs to a cluster member or to a peer that the user explicitly
+   * connected to. Such connections are never evicted.
    */
   isKept(connection: Connection): boolean
-  /** Present if the IPv6 listener is meant only for the local network, and for the members of the cluster. */
+  /**
+   * If set, the IPv6 listener only accepts connections from the local network and from cluster
+   * members.
+   */
   localIpv6?: {
     interfaces(): readonly InterfaceAddress[]
     isMember(peerId: string): boolean
@@ -31,30 +34,44 @@ export interface AdmissionComponents {
 }
 
 export interface AdmissionInit {
-  /** Incoming and outgoing connections together. @default 300 */
+  /**
+   * Maximum total number of incoming and outgoing connections.
+   * @default 300
+   */
   maxConnections?: number
   /**
-   * Connections of one peer. It needs two for data, and two more while both sides dial at once.
+   * Maximum number of connections per peer. A peer needs two for data, and two more while both
+   * sides are dialling at the same time.
    * @default 8
    */
   maxConnectionsPerPeer?: number
-  /** Incoming connections that have not completed their handshake. @default 30 */
+  /**
+   * Maximum number of incoming connections that have not completed their handshake.
+   * @default 30
+   */
   maxPendingInbound?: number
 }
 
-/** All handshakes from outside count as one address, so that they can't displace those of the local network. */
+/**
+ * The address key shared by all handshakes from outside the local network, so that they can't
+ * displace local ones.
+ */
 const OUTSIDE = 'outside'
 
+/**
+ * Enforces the host's connection limits by rejecting incoming connections and evicting existing
+ * ones.
+ */
 export class ConnectionAdmission {
-  /** While true, there are no new connections in either direction. */
+  /** While true, all new incoming and outgoing connections are rejected. */
   isClosed = false
   readonly #parts: AdmissionComponents
   readonly #maxConnections: number
   readonly #maxConnectionsPerPeer: number
   readonly #maxPendingInbound: number
   /**
-   * Incoming connections during their handshake, the oldest first, each with the key of its
-   * address.
+   * Incoming connections that are still in their handshake, oldest first, each mapped to the key of
+   * its address.
    */
   readonly #pending = new Map<MultiaddrConnection, string>()
 
@@ -65,11 +82,11 @@ export class ConnectionAdmission {
     this.#maxPendingInbound = init.maxPendingInbound ?? 30
   }
 
-  /** libp2p asks this object before, during and after each handshake. */
+  /** The connection gater that libp2p consults before, during and after each handshake. */
   get gater(): ConnectionGater {
     const { limiter, connections, localIpv6 } = this.#parts
     return {
-      // libp2p's default refuses private addresses in browsers only. Here all addresses are
+      // libp2p's default only rejects private addresses in browsers. Here, all addresses are
       // allowed.
       denyDialMultiaddr: () => this.isClosed,
       // Hole punching dials without the check above.
@@ -77,7 +94,8 @@ export class ConnectionAdmission {
       denyInboundConnection: (connection) => {
         if (this.isClosed) return true
         const isOutside = this.#isFromOutside(connection)
-        // Only the handshake can show that the peer is a member. Without members, it needn't even begin.
+        // Only the handshake can prove that the peer is a member. If the cluster has no other
+        // members, reject the connection right away.
         if (isOutside && !localIpv6?.hasOtherMembers()) return true
         const host = hostOf(connection.remoteAddr)
         if (!limiter.admit(host)) return true
@@ -96,7 +114,10 @@ export class ConnectionAdmission {
     }
   }
 
-  /** Closes the least useful connection if the new one exceeds the limit. */
+  /**
+   * Handles a newly opened connection by evicting the least useful connection if the limit is now
+   * exceeded.
+   */
   opened(connection: Connection): void {
     const others = this.#parts.connections().filter(({ id }) => id !== connection.id)
     const victim = leastUseful(connection, others, this.#maxConnections, this.#parts.isKept)
@@ -107,7 +128,10 @@ export class ConnectionAdmission {
     )
   }
 
-  /** Whether a socket has reached the IPv6 listener for the local network from somewhere else. */
+  /**
+   * Checks whether a connection reached the local-only IPv6 listener from outside the local
+   * network.
+   */
   #isFromOutside(connection: MultiaddrConnection): boolean {
     const { localIpv6 } = this.#parts
     // A relayed connection has no socket. Its relay has already checked the peer.
@@ -132,8 +156,9 @@ export class ConnectionAdmission {
 }
 
 /**
- * Returns the connection to close because of `fresh`, or nothing if there is space for all.
- * @param others the connections that existed before
+ * Chooses the connection to close in order to make space for `fresh`. Returns undefined if no limit
+ * is exceeded.
+ * @param others the connections that existed before `fresh`
  */
 export function leastUseful(
   fresh: Connection,
@@ -145,7 +170,7 @@ export function leastUseful(
   const isStranger = (connection: Connection) => !isKept(connection)
   const key = keyOf(fresh)
   const same = open.filter((one) => one.direction === 'inbound' && keyOf(one) === key)
-  // One address may have at most half of the connections.
+  // A single IP address may hold at most half of all connections.
   if (fresh.direction === 'inbound' && same.length >= Math.ceil(maxConnections / 2)) {
     const crowd = same.filter(isStranger)
     if (crowd.length > 0 && isStranger(fresh)) return oldestIdle(crowd)
@@ -153,15 +178,15 @@ export function leastUseful(
   if (open.length < maxConnections) return undefined
   const strangers = open.filter(isStranger)
   if (strangers.length === 0) return isStranger(fresh) ? fresh : undefined
-  // Incoming and outgoing connections can't displace each other completely, because the larger
-  // group loses one.
+  // Evict from the direction with more connections, so that incoming and outgoing connections can't
+  // completely displace each other.
   const direction = largestGroup(strangers, (one) => one.direction)
   return oldestIdle(largestGroup(direction, keyOf))
 }
 
 /**
- * Returns the oldest connection that carries none of this program's streams, or else the oldest
- * one.
+ * Returns the oldest connection that carries no application streams, or the oldest connection
+ * overall if none is idle.
  */
 function oldestIdle(connections: readonly Connection[]): Connection | undefined {
   const idle = connections.filter(({ streams }) => !streams.some(isDataStream))
@@ -169,7 +194,7 @@ function oldestIdle(connections: readonly Connection[]): Connection | undefined 
   return candidates.sort((a, b) => a.timeline.open - b.timeline.open)[0]
 }
 
-/** Returns the items with the most frequent key, in their order. */
+/** Returns the items that share the most frequent key, in their original order. */
 function largestGroup<T>(items: readonly T[], keyOf: (item: T) => string): T[] {
   const groups = new Map<string, T[]>()
   for (const item of items) {

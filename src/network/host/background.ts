@@ -1,6 +1,9 @@
 import type { Log } from '../../observability/index.js'
 
-/** Work that nobody waits for until the host stops. A failure is only logged. */
+/**
+ * Tracks fire-and-forget tasks so that the host can wait for them when it stops. Failures are only
+ * logged.
+ */
 export class BackgroundWork {
   readonly #log: Log
   readonly #stopping: AbortSignal
@@ -11,6 +14,9 @@ export class BackgroundWork {
     this.#stopping = stopping
   }
 
+  /**
+   * Tracks a task until it settles. A failure is logged at debug level unless the host is stopping.
+   */
   run(work: Promise<unknown>): void {
     const quiet = work
       .catch((err: unknown) => {
@@ -20,6 +26,7 @@ export class BackgroundWork {
     this.#running.add(quiet)
   }
 
+  /** Waits for all tasks that are currently running to settle. Never rejects. */
   async ended(): Promise<void> {
     await Promise.allSettled(this.#running)
   }

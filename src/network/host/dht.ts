@@ -8,14 +8,22 @@ import { PROVIDER_VALIDITY_MS } from './store.js'
 
 type Components = Parameters<ReturnType<typeof kadDHT>>[0]
 
-/** A request contains one key and at most one peer with its addresses. */
+/**
+ * Maximum size of a DHT request, which contains one key and at most one peer with its addresses.
+ */
 const REQUEST_BYTES_MAX = 16 * 1024
-/** An answer contains 20 closer peers and 20 providers, each with up to 16 addresses. */
+/**
+ * Maximum size of a DHT response, which contains up to 20 closer peers and 20 providers with up to
+ * 16 addresses each.
+ */
 const ANSWER_BYTES_MAX = 128 * 1024
 
 /**
- * @param admits whether a peer may take part in the DHT
- * @param isClient true if this host answers no queries and stores no records
+ * Returns the libp2p service factory for this program's DHT, which stores only provider records and
+ * limits message sizes.
+ *
+ * @param admits checks whether a peer may participate in the DHT
+ * @param isClient true if this host neither responds to queries nor stores records
  */
 export function swarmDht(
   protocol: string,
@@ -32,7 +40,7 @@ export function swarmDht(
     // With the default of 32, concurrent provides fail silently.
     maxInboundStreams: 1024,
     maxOutboundStreams: 1024,
-    // Discovery re-provides in batches. kad-dht itself would send one record at a time.
+    // `Discovery` re-announces in batches, whereas kad-dht would send one record at a time.
     reprovide: { threshold: 0, validity: PROVIDER_VALIDITY_MS },
     // No part of this program reads values, so none are stored.
     validators: { pk: refuseValue },

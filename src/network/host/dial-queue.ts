@@ -1,7 +1,7 @@
 /**
- * Makes libp2p's dial queue race the addresses of a peer, instead of trying them in turn. Every dial of a node passes
- * through this queue, including those of the DHT. The queue still limits the number of dials, and lets concurrent
- * dials to one peer share a connection.
+ * Patches libp2p's dial queue to race a peer's addresses instead of trying them one after another.
+ * All of a node's dials go through this queue, including those of the DHT. The queue still limits
+ * the number of concurrent dials, and lets concurrent dials to the same peer share a connection.
  */
 import {
   type Address,
@@ -26,14 +26,15 @@ import { isQuic } from './quic.js'
 /** The private members of libp2p's `DialQueue` that are used or replaced here. */
 interface Libp2pDialQueue {
   dial(target: PeerId | Multiaddr | Multiaddr[], options: unknown): Promise<Connection>
-  /** Runs one job. A dial that joins the job adds its addresses to `multiaddrs`. */
+  /** Runs one dial job. Another dial that joins the job adds its addresses to `multiaddrs`. */
   dialPeer(
     job: { peerId?: PeerId; multiaddrs: Set<string> },
     signal: AbortSignal,
   ): Promise<Connection>
   /**
-   * Resolves names, appends the peer id, and drops what no transport supports or the gater denies. If `addrs` is empty,
-   * it takes those of the peer store, or else asks the DHT. Throws if none are left.
+   * Resolves DNS names, appends the peer id, and drops addresses that no transport supports or that
+   * the gater denies. If `addrs` is empty, it uses the addresses in the peer store, or else queries
+   * the DHT. Throws if no addresses remain.
    */
   calculateMultiaddrs(
     peerId: PeerId | undefined,
@@ -43,16 +44,20 @@ interface Libp2pDialQueue {
 }
 
 export interface DialQueueInit {
-  /** The time limit for one address. */
+  /** Timeout for dialling a single address. */
   attemptMs: number
-  /** Returns the multiaddrs, without the peer id, that the peer has last announced on the local network. */
+  /**
+   * Returns the multiaddrs, without the peer id, that the peer most recently announced on the local
+   * network.
+   */
   lanAddrsOf(peerId: string): readonly string[]
 }
 
 /**
- * Replaces the part of the queue that dials one peer. A race includes the addresses that the caller gave, those from
- * mDNS, and those in the peer store. It reads them again whenever another dial joins it or the peer store learns a new
- * address, so a dial that hangs on outdated addresses doesn't delay one that knows better.
+ * Replaces the dial queue's per-peer dial with an {@link AddressRace}. The race includes the
+ * addresses from the caller, from mDNS and from the peer store. They are read again whenever
+ * another dial joins the race or the peer store learns a new address, so that a dial that hangs on
+ * stale addresses does not delay one with current addresses.
  */
 export function raceAddresses(
   node: Libp2p,
@@ -60,7 +65,7 @@ export function raceAddresses(
   { attemptMs, lanAddrsOf }: DialQueueInit,
 ): void {
   const { dialQueue: queue } = components.connectionManager as { dialQueue: Libp2pDialQueue }
-  /** For each peer with a running race, the function that adds its current addresses. */
+  /** For each peer with a running race, a function that adds the peer's current addresses to it. */
   const refills = new Map<string, () => void>()
 
   const dial = queue.dial.bind(queue)
@@ -86,7 +91,8 @@ export function raceAddresses(
     const lookUp = async (mayAskDht: boolean) => {
       const stored = peerId && (await node.peerStore.get(peerId).catch(() => undefined))
       const known = (stored?.addresses ?? []).map(({ multiaddr }) => multiaddr.toString())
-      // Strangers can add stored addresses, and a single name that doesn't resolve would fail the lookup of all.
+      // Skip stored `/dnsaddr/` entries, because untrusted peers can add them and one name that
+      // doesn't resolve would fail the whole lookup.
       const direct = known.filter((addr) => !addr.startsWith('/dnsaddr/'))
       const sources = [[...multiaddrs], lanAddrsOf(peer), direct].filter(({ length }) => length > 0)
       if (sources.length === 0 && mayAskDht) sources.push([])
@@ -123,22 +129,29 @@ export function raceAddresses(
   }
 }
 
-/** Stores the address that has worked, unless it contains the name of an interface, which means nothing to other peers. */
+/**
+ * Saves the address of a successful connection in the peer store, unless it contains an interface
+ * name, which is meaningless to other peers.
+ */
 async function remember(node: Libp2p, { remotePeer, remoteAddr }: Connection): Promise<void> {
   if (remoteAddr.toString().startsWith('/ip6zone/')) return
   // The connection is usable even if the disk is full.
   await node.peerStore.merge(remotePeer, { multiaddrs: [remoteAddr] }).catch(() => {})
 }
 
-/** Takes one address from each list in turn, so that forged ones from mDNS or the DHT can't keep the caller's waiting. */
+/**
+ * Interleaves the address lists, so that forged addresses from mDNS or the DHT can't delay those
+ * supplied by the caller.
+ */
 function interleaved(lists: readonly Multiaddr[][]): Multiaddr[] {
   const turns = lists.flatMap((list) => list.map((addr, turn) => ({ addr, turn })))
   return turns.sort((a, b) => a.turn - b.turn).map(({ addr }) => addr)
 }
 
 /**
- * Sorts addresses by how likely they are to work well: TCP before QUIC; then those in a subnet of this machine, other
- * networks, link-local ones, and last those of this machine itself; then IPv4 before IPv6.
+ * Sorts addresses by how likely they are to work well. TCP comes before QUIC. Within each
+ * transport, the order is addresses in one of this machine's subnets, other networks, link-local
+ * addresses, and finally this machine itself. Ties put IPv4 before IPv6.
  */
 function bestFirst(addrs: Multiaddr[]): Multiaddr[] {
   if (addrs.length < 2) return addrs
@@ -146,7 +159,7 @@ function bestFirst(addrs: Multiaddr[]): Multiaddr[] {
   try {
     own = readInterfaces()
   } catch {
-    // Some sandboxes forbid it. The order is then only less accurate.
+    // Some sandboxes forbid listing the interfaces, which only makes the order less accurate.
   }
   const distanceOf = (ip: string) => {
     if (isLoopback(ip) || own.some(({ address }) => address === ip)) return 3

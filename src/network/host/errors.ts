@@ -1,7 +1,7 @@
 /** Converts libp2p's errors to `DpsError`. */
 import { type AbortOptions, DpsError, type ErrorCode } from '../../base/index.js'
 
-/** Codes by the names of libp2p's errors. All others become UNAVAILABLE. */
+/** Maps the names of libp2p errors to error codes. Any other error becomes UNAVAILABLE. */
 const CODE_OF_NAME: Record<string, ErrorCode> = {
   TimeoutError: 'DEADLINE_EXCEEDED',
   InvalidMultiaddrError: 'INVALID_ARGUMENT',
@@ -29,10 +29,10 @@ const REASON_OF_NAME: Record<string, string> = {
 }
 
 /**
- * Explains why an operation with a peer failed. If the caller aborted it, the signal's reason is
- * returned unchanged.
+ * Converts an error from an operation with a peer into a `DpsError` with a readable explanation. If
+ * the caller aborted the operation, the signal's reason is returned unchanged.
  *
- * @param doing what was tried, for the message: "connect to /ip4/…"
+ * @param doing the attempted action, for the message: "connect to /ip4/…"
  */
 export function peerError(thrown: unknown, doing: string, options: AbortOptions = {}): unknown {
   if (options.signal?.aborted) return options.signal.reason
@@ -44,7 +44,10 @@ export function peerError(thrown: unknown, doing: string, options: AbortOptions 
   return new DpsError(code, `cannot ${doing}: ${reasonOf(leaf, code)}`, { cause: thrown })
 }
 
-/** With several addresses, libp2p throws an AggregateError. This returns one of its causes. */
+/**
+ * Unwraps the AggregateError that libp2p throws when several addresses were tried, and returns its
+ * most informative cause.
+ */
 function leafOf(thrown: unknown): unknown {
   let leaf = thrown
   while (leaf instanceof AggregateError && leaf.errors.length > 0) {
@@ -53,7 +56,10 @@ function leafOf(thrown: unknown): unknown {
   return leaf
 }
 
-/** Chooses among the errors of several addresses. A refused connection says more than the timeout of another one. */
+/**
+ * Picks the most informative of the errors from several addresses, preferring any other error, such
+ * as a refused connection, to a timeout.
+ */
 export function mostInformative(errors: readonly unknown[]): unknown {
   return errors.find((error) => !isTimeout(error)) ?? errors[0]
 }
@@ -111,7 +117,10 @@ interface DpsErrorParts {
   hint: string
 }
 
-/** libp2p reports failed listeners only as text, with one line for each address. */
+/**
+ * Converts a libp2p listen failure into a `DpsError` with a hint. It has to parse the error
+ * message, because libp2p reports failed listeners only as text with one line per address.
+ */
 export function listenError(thrown: unknown, listen: readonly string[]): DpsError {
   if (thrown instanceof DpsError) return thrown
   const text = thrown instanceof Error ? thrown.message : String(thrown)

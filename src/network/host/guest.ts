@@ -1,4 +1,7 @@
-/** Connects to one peer of another system. Listens nowhere, has a new identity, and joins no DHT. */
+/**
+ * Connects to a single peer of another libp2p-based system. The host does not listen on any address
+ * or join a DHT, and it uses a newly generated identity.
+ */
 import './polyfill.js'
 import { noise } from '@chainsafe/libp2p-noise'
 import { identify } from '@libp2p/identify'
@@ -12,6 +15,7 @@ import { limitedYamux } from './yamux.js'
 
 const MIB = 1024 * 1024
 
+/** A temporary libp2p host with a single outgoing connection to a peer of another system. */
 export class Guest {
   readonly #libp2p: Libp2p
   readonly #connection: Connection
@@ -22,8 +26,11 @@ export class Guest {
   }
 
   /**
+   * Creates a temporary host and connects it to the peer at `addr`. The caller must close it.
+   *
    * @param addr a multiaddr
-   * @throws INVALID_ARGUMENT if it is malformed, UNAVAILABLE or DEADLINE_EXCEEDED if the peer can't be reached
+   * @throws INVALID_ARGUMENT if the address is malformed, UNAVAILABLE or DEADLINE_EXCEEDED if the
+   *   peer is unreachable
    */
   static async connect(addr: string, options: AbortOptions = {}): Promise<Guest> {
     const target = parseMultiaddr(addr)
@@ -43,7 +50,12 @@ export class Guest {
     }
   }
 
-  /** @throws UNIMPLEMENTED if the peer doesn't support the protocol, UNAVAILABLE if the connection is lost */
+  /**
+   * Opens a stream to the peer for `protocol`.
+   *
+   * @throws UNIMPLEMENTED if the peer doesn't support the protocol, UNAVAILABLE if the connection
+   *   is lost
+   */
   async openStream(protocol: string, options: AbortOptions = {}): Promise<Stream> {
     try {
       return await this.#connection.newStream(protocol, options)
@@ -52,11 +64,12 @@ export class Guest {
     }
   }
 
-  /** Serves a protocol to the peer. */
+  /** Registers a handler for streams that the peer opens for `protocol`. */
   async handle(protocol: string, onStream: (stream: Stream) => void): Promise<void> {
     await this.#libp2p.handle(protocol, onStream)
   }
 
+  /** Closes the connection and stops the temporary host. */
   async close(): Promise<void> {
     await this.#libp2p.stop()
   }

@@ -1,6 +1,6 @@
 /**
- * A node's private key, which determines its peer id. It is stored in a file and its copy, which only
- * their owner can read.
+ * Loads and creates a node's private key, which determines its peer id. The key is stored in a file
+ * and a mirror copy, both readable only by their owner.
  */
 import { createPrivateKey, createPublicKey, randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
@@ -13,35 +13,42 @@ import { type AbortOptions, DpsError, MirroredFile, syncFolder } from '../../bas
 
 export interface Identity {
   privateKey: PrivateKey
-  /** The peer id of the key, as text (base58btc). */
+  /** The peer id derived from the key, encoded in base58btc. */
   peerId: string
-  /** True if other users could read the file. Its permissions have been corrected. */
+  /** True if the key file was readable by other users. Its permissions have since been fixed. */
   wasOpenToOthers: boolean
-  /** For the log, if the file or its copy was corrupt. */
+  /** A warning to log if the key file or its copy was corrupt. */
   warning?: string | undefined
 }
 
 export interface LoadIdentityOptions extends AbortOptions {
-  /** Accepts a key that other users can read, because its file system has no permissions. The caller warns about that. */
+  /**
+   * Accepts a key file that other users can read because its file system does not support
+   * permissions. The caller is responsible for warning about this.
+   */
   mayStayOpen?: boolean
 }
 
 export const LOST_IDENTITY_HINT =
   'restore the key from a backup. Without one, read docs/how-to/recovery.md, and save the files with: dps-node salvage --help'
 
-/** No key type of libp2p needs more, so a larger file is not a key. */
+/**
+ * Maximum size of a key file, in bytes. No libp2p key type needs more, so a larger file can't be a
+ * key.
+ */
 const KEY_FILE_BYTES_MAX = 16 * 1024
 const ED25519_SECRET_BYTES = 32
 const OWNER_ONLY = 0o600
 const OTHERS = 0o077
 
 /**
- * Loads the key at `path` (libp2p's protobuf of a private key), and creates it at the first call.
- * If two processes create it at the same time, both get the same key. Without hard links, as on exFAT, only the lock of
- * the data directory ensures that.
+ * Loads the private key at `path`, which is in libp2p's protobuf format, and creates it if it does
+ * not exist. If two processes create it at the same time, both get the same key. On file systems
+ * without hard links, such as exFAT, only the data directory lock guarantees that.
  *
- * @throws DpsError DATA_LOSS if the file is corrupt and has no intact copy. It is not replaced,
- * because a new key is a new peer id, and all peers that know the old one would lose this node.
+ * @throws DpsError DATA_LOSS if the file is corrupt and has no intact copy. The key is not
+ *   replaced, because a new key means a new peer id, and peers that know the old id would no longer
+ *   recognize this node.
  */
 export async function loadIdentity(
   path: string,
@@ -58,7 +65,7 @@ export async function loadIdentity(
   return created
 }
 
-/** Creates an identity that is stored nowhere. */
+/** Generates a temporary identity that is kept only in memory. */
 export async function newIdentity(): Promise<Identity> {
   const privateKey = await generateKeyPair('Ed25519')
   return { privateKey, peerId: peerIdFromPrivateKey(privateKey).toString(), wasOpenToOthers: false }
@@ -84,7 +91,11 @@ async function readKey(path: string, options: LoadIdentityOptions): Promise<Iden
   return { privateKey, peerId, wasOpenToOthers: wereOpen.includes(true), warning }
 }
 
-/** @returns true if other users could read the file, and no longer can */
+/**
+ * Restricts the file's permissions to its owner.
+ *
+ * @returns true if other users could read the file before and no longer can
+ */
 async function closeToOthers(path: string, { mayStayOpen }: LoadIdentityOptions): Promise<boolean> {
   if (!(await isOpenToOthers(path))) return false
   await chmod(path, OWNER_ONLY).catch((cause) => {
@@ -94,20 +105,22 @@ async function closeToOthers(path: string, { mayStayOpen }: LoadIdentityOptions)
       hint: `run: chmod 600 ${path}`,
     })
   })
-  // On NTFS, `chmod` succeeds and changes nothing.
+  // On NTFS, `chmod` succeeds but has no effect.
   return !(await isOpenToOthers(path))
 }
 
 async function isOpenToOthers(path: string): Promise<boolean> {
-  // Windows has no such permissions. There, the folder of the user's profile protects the file.
+  // Windows has no POSIX permissions. There, the file is protected by being in the user's profile
+  // folder.
   if (process.platform === 'win32') return false
   const found = await stat(path).catch(() => undefined)
   return found?.isFile() === true && (found.mode & OTHERS) !== 0
 }
 
 /**
- * An Ed25519 key is stored as its secret half followed by its public half, and libp2p doesn't check that they belong
- * together. If they don't, the node keeps its peer id, but nobody accepts its signatures.
+ * Decodes a key file, and returns undefined if it is too large or inconsistent. An Ed25519 key is
+ * stored as its secret half followed by its public half, and libp2p does not check that they match.
+ * With mismatched halves, the node would keep its peer id but no peer would accept its signatures.
  */
 function decodeKey(bytes: Buffer): PrivateKey | undefined {
   if (bytes.length > KEY_FILE_BYTES_MAX) return undefined
@@ -121,8 +134,9 @@ function decodeKey(bytes: Buffer): PrivateKey | undefined {
 
 async function createKey(path: string): Promise<void> {
   const key = privateKeyToProtobuf(await generateKeyPair('Ed25519'))
-  // The file must never be incomplete. So it is written under another name, synced, and then linked
-  // to its final name. Linking fails if another process was faster, and then the other key is used.
+  // The file must never be incomplete, so it is written under a temporary name, synced, and then
+  // linked to its final name. If another process wins the race, linking fails and that process's
+  // key is used.
   const aside = `${path}.${randomBytes(6).toString('hex')}.tmp`
   const file = await open(aside, 'wx', OWNER_ONLY)
   try {
@@ -134,7 +148,7 @@ async function createKey(path: string): Promise<void> {
   try {
     await link(aside, path)
   } catch (error) {
-    // Unless the key exists by now, the file system has no hard links.
+    // If the key still does not exist, the link failed because the file system has no hard links.
     const isTaken = isErrno(error, 'EEXIST') || existsSync(path)
     if (!isTaken) await rename(aside, path)
   } finally {

@@ -8,74 +8,92 @@ import type { ProviderLimitsInit } from './provider-limits.js'
 import type { RedialInit } from './redial.js'
 
 export interface HostComponents {
-  /** The result of `loadIdentity`. */
+  /** The node's key and peer id, as returned by `loadIdentity`. */
   identity: Identity
   /**
-   * Directory of the database for peers and provider records. Created if it doesn't exist. Without it, the host keeps its
-   * peers in memory and is only a client of the DHT, so other nodes don't remember it.
+   * Directory of the database for peers and provider records, which is created if it doesn't exist.
+   * If omitted, the host keeps its peers in memory and acts only as a DHT client, so other nodes
+   * don't remember it.
    */
   dhtPath?: string
-  /** A sublevel of `meta`, keys utf8, values `view`. @default known peers are not saved */
+  /**
+   * The table in which known peers are saved: a sublevel of `meta` with utf8 keys and `view`
+   * values.
+   * @default known peers are not saved
+   */
   knownPeers?: Table
-  /** @default none */
+  /**
+   * The members of this node's cluster.
+   * @default none
+   */
   members?: HostMembers
   log: Log
   metrics?: Metrics
   clock?: Clock
-  /** Dates the known peers, which are forgotten after a time. @default `clock` */
+  /**
+   * The clock used to timestamp known peers, which expire after a while.
+   * @default `clock`
+   */
   clusterClock?: Clock
   random?: Random
 }
 
 /**
- * The members of this node's cluster. They are always remembered, their connections are kept, and
- * their names are reserved.
+ * Provides the members of this node's cluster. Members are always remembered, their connections are
+ * never evicted, and their names are reserved.
  */
 export interface HostMembers {
   isMember(peerId: string): boolean
-  /** Names that the cluster has recorded, by peer id. */
+  /** Returns the member names recorded by the cluster, keyed by peer id. */
   names(): ReadonlyMap<string, string>
 }
 
 export interface HostInit extends AdmissionInit {
-  /** Multiaddrs to listen on. Port 0 chooses a free one. */
+  /** Multiaddrs to listen on. Port 0 selects a free port. */
   listen: readonly string[]
   /**
-   * Whether each TCP listener on 0.0.0.0 gets a counterpart on all IPv6 addresses, for the local network. IPv6 has no
-   * NAT that would hide the node, so strangers are admitted only from private addresses and from the subnets of the
-   * interface. The host also starts if IPv6 is not available. Don't combine it with IPv6 addresses in `listen`.
+   * Whether to add a listener on all IPv6 addresses, for the local network, for each TCP listener
+   * on 0.0.0.0. IPv6 has no NAT to hide the node, so non-members are admitted only from private
+   * addresses and from the interface's subnets. The host starts even if IPv6 is unavailable. Don't
+   * combine this with IPv6 addresses in `listen`.
    * @default false
    */
   localIpv6?: boolean
   /**
-   * Multiaddrs that other peers are told instead of those in `listen`, for example behind a
-   * forwarded port.
+   * Multiaddrs to advertise to other peers instead of those in `listen`, for example when the node
+   * is behind a forwarded port.
    */
   announce?: readonly string[]
   /**
-   * If present, the host asks peers whether they can reach it, and announces the public address
-   * that it finds. With `upnp` it also asks the router to forward its ports.
+   * If set, the host asks peers whether they can reach it, and advertises the public address that
+   * it discovers. With `upnp`, it also asks the router to forward its ports.
    */
   reachability?: { upnp: boolean }
-  /** Multiaddrs that are always redialled. */
+  /** Multiaddrs of bootstrap peers, which are always redialled when the connection is lost. */
   bootstrap?: readonly string[]
-  /** Whether to find peers on the local network. @default false */
+  /**
+   * Whether to discover peers on the local network with mDNS.
+   * @default false
+   */
   mdns?: boolean
-  /** @default 10000 */
+  /**
+   * Interval between mDNS queries.
+   * @default 10000
+   */
   mdnsIntervalMs?: number
   /** The node's name, which all peers can see. */
   name?: string
   /** The program's version, which all peers can see. */
   version: string
   /**
-   * Time to connect to a peer, over all its addresses. Also the time for the handshake of an
-   * incoming connection.
+   * Timeout for connecting to a peer, across all of its addresses. It also limits the handshake of
+   * an incoming connection.
    * @default 15000
    */
   dialTimeoutMs?: number
   /**
-   * Time for which the addresses of a silent peer are kept. Must be at least as long
-   * as provider records are valid: kad-dht fails a whole answer if one provider has no addresses.
+   * How long the addresses of an inactive peer are kept. This must be at least the validity period
+   * of provider records, because kad-dht fails a whole response if one provider has no addresses.
    * @default 72 h
    */
   addressAgeMs?: number
@@ -83,11 +101,15 @@ export interface HostInit extends AdmissionInit {
   providerRecords?: ProviderLimitsInit
   inbound?: InboundLimiterInit
   redial?: RedialInit
-  /** @default '/dps/kad/1.0.0' */
+  /**
+   * The protocol id of the DHT.
+   * @default '/dps/kad/1.0.0'
+   */
   kadProtocol?: string
   /**
-   * True if this node connects only to members of its cluster, and has a DHT with them alone. Other peers can still
-   * connect, because a node with an invitation is no member yet.
+   * If true, this node dials only members of its cluster and shares a DHT only with them. Other
+   * peers can still connect to it, because a node that is joining with an invitation is not a
+   * member yet.
    */
   membersOnly?: boolean
 }

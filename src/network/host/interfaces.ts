@@ -1,4 +1,4 @@
-/** The network interfaces of this machine, and how other addresses relate to them. */
+/** Lists this machine's network interfaces and classifies other IP addresses relative to them. */
 import os from 'node:os'
 import type { Multiaddr } from '@multiformats/multiaddr'
 import { isLoopback, parseIp } from '../../parsing/index.js'
@@ -7,16 +7,19 @@ import { isLoopback, parseIp } from '../../parsing/index.js'
 export interface InterfaceAddress {
   /** The name of the interface, for example `eth0`. */
   name: string
-  /** The text that identifies the interface after the `%` of a scoped IPv6 address. */
+  /** The zone id of the interface, which follows the `%` in a scoped IPv6 address. */
   zone: string
   family: 4 | 6
   address: string
   prefixBits: number
-  /** False for loopback and for point-to-point tunnels, which have no link-layer address. */
+  /**
+   * Whether the interface is on a LAN. False for loopback and point-to-point tunnels, which have no
+   * link-layer address.
+   */
   isLan: boolean
 }
 
-/** Ranges that are not routed on the internet, by the names that ipaddr.js gives them. */
+/** The ipaddr.js names of the address ranges that are not routed on the internet. */
 const PRIVATE_RANGES = ['loopback', 'private', 'carrierGradeNat', 'uniqueLocal', 'linkLocal']
 
 /** Returns the current addresses of all interfaces that are up and have a carrier. */
@@ -34,36 +37,40 @@ export function readInterfaces(): InterfaceAddress[] {
   })
 }
 
-/** Returns the IP address with which a multiaddr begins (after its zone, if any), or an empty string. */
+/**
+ * Returns the IP address at the start of a multiaddr, skipping any zone, or an empty string if
+ * there is none.
+ */
 export function ipOf(addr: Multiaddr): string {
   const first = addr.getComponents().find(({ name }) => name !== 'ip6zone')
   return first?.name === 'ip4' || first?.name === 'ip6' ? (first.value ?? '') : ''
 }
 
-/** Whether `ip` is in the subnet of an address of this machine. */
+/** Checks whether `ip` is in the subnet of the given interface address. */
 export function isInSubnet(ip: string, { address, prefixBits }: InterfaceAddress): boolean {
   const [other, own] = [parseIp(ip), parseIp(address)]
   if (other === undefined || own === undefined || other.kind() !== own.kind()) return false
   return other.match(own, prefixBits)
 }
 
-/** Whether `ip` is in 169.254.0.0/16 or fe80::/10. */
+/** Checks whether `ip` is link-local, that is, in 169.254.0.0/16 or fe80::/10. */
 export function isLinkLocal(ip: string): boolean {
   return parseIp(ip)?.range() === 'linkLocal'
 }
 
-/** Whether `ip` is a private address, or is in one of these subnets. */
+/** Checks whether `ip` is a private address or is in one of the given subnets. */
 export function isNearby(ip: string, subnets: readonly InterfaceAddress[]): boolean {
   const isPrivate = PRIVATE_RANGES.includes(parseIp(ip)?.range() ?? '')
   return isPrivate || subnets.some((own) => isInSubnet(ip, own))
 }
 
 /**
- * Chooses which addresses of a wildcard IPv6 listener are worth announcing: one for each subnet, and no loopback. With
- * privacy extensions (RFC 8981), an interface has up to a dozen addresses in one subnet, which would crowd out the
- * others wherever the number of addresses is limited.
+ * Selects the addresses of a wildcard IPv6 listener that are worth advertising: one per subnet,
+ * excluding loopback. With privacy extensions (RFC 8981), an interface has up to a dozen addresses
+ * in one subnet, which would crowd out other addresses wherever their number is limited.
  *
- * Node.js doesn't tell which address is the permanent one. Linux lists it last; elsewhere the first one is a guess.
+ * Node.js does not report which address is the permanent one. Linux lists it last; on other
+ * systems, the first address is used as a guess.
  */
 export function announcedIpv6(interfaces: readonly InterfaceAddress[]): InterfaceAddress[] {
   const all = interfaces.filter(({ family, address }) => family === 6 && !isLoopback(address))

@@ -1,7 +1,10 @@
-/** Cuts a host off from all others for a short time, as if its machine had failed. */
+/** Temporarily disconnects a host from all peers, as if its machine had failed. */
 import type { DpsLibp2p } from './libp2p.js'
 
-/** Resolves when all connections are closed. Afterwards, the host and its peers connect again by themselves. */
+/**
+ * Closes all connections and blocks new ones for `durationMs`. Resolves once the connections are
+ * closed. After the time has passed, the host and its peers reconnect automatically.
+ */
 export async function isolate(
   node: DpsLibp2p,
   admission: { isClosed: boolean },

@@ -1,6 +1,7 @@
 /**
- * Peers that this node has met, with their addresses, kept across restarts. libp2p's own peer store
- * forgets addresses. With this list, a node can find its swarm again.
+ * A persistent list of the peers that this node has connected to, with their addresses. Addresses
+ * expire from libp2p's own peer store, so this list is what lets a node find its swarm again after
+ * a restart.
  */
 
 import { type Clock, confirmedNow, type Table, type TableOp } from '../../base/index.js'
@@ -10,43 +11,58 @@ export interface KnownPeer {
   peerId: string
   /** Multiaddrs without the peer id, the most recently confirmed first. */
   addrs: string[]
-  /** When the peer was first and last connected, in milliseconds since the epoch. */
+  /**
+   * The time at which the peer was first connected, in milliseconds since the epoch. `seenAtMs` is
+   * the most recent time.
+   */
   metAtMs: number
   seenAtMs: number
   /**
-   * Whether the user asked for the peer (`swarm connect`). Then it is always redialled and never
-   * forgotten.
+   * Whether the user explicitly connected to the peer (`swarm connect`). Such a peer is always
+   * redialled and never forgotten.
    */
   explicit: boolean
   /** The node name that the peer reported. */
   name?: string
 }
 
-/** Enough to find a swarm again. To find all its peers, the DHT is used. */
+/**
+ * Maximum number of known peers. This is enough to rejoin a swarm, and the DHT finds the remaining
+ * peers.
+ */
 const PEERS_MAX = 256
 /**
- * The most recently seen peers are always kept, even if they are new. Otherwise a swarm whose older
- * peers are all gone could not be found again.
+ * Number of most recently seen peers that are always kept, even if they are new. Without this, a
+ * node could not rejoin a swarm whose older peers have all gone.
  */
 const NEWEST_KEPT = 32
 const FORGET_AFTER_MS = 14 * 24 * 3_600_000
-/** An attacker can create any number of new peer ids, but has to wait for old ones. */
+/**
+ * How long a peer must have been known to count as reliable. An attacker can create any number of
+ * new peer ids, but can't make them old without waiting.
+ */
 const RELIABLE_AFTER_MS = 24 * 3_600_000
-/** A change of only `seenAtMs` is written to disk when it is at least this large. */
+/**
+ * Minimum change in `seenAtMs` that causes a disk write if nothing else about the peer has changed.
+ */
 const SEEN_STEP_MS = 10 * 60_000
 
 export interface KnownPeersInit {
-  /** Members of this node's cluster are never forgotten. */
+  /** Checks whether the peer is a member of this node's cluster. Members are never forgotten. */
   isMember(peerId: string): boolean
   isConnected(peerId: string): boolean
 }
 
+/**
+ * A bounded, persistent list of peers that this node has connected to. Eviction favours peers that
+ * have been known for a long time.
+ */
 export class KnownPeers {
   readonly #table: Table | undefined
   readonly #clock: Clock
   readonly #init: KnownPeersInit
   readonly #peers = new Map<string, KnownPeer>()
-  /** The value of `seenAtMs` on disk, by peer id. */
+  /** The `seenAtMs` value last written to disk, keyed by peer id. */
   readonly #writtenSeenAtMs = new Map<string, number>()
 
   constructor(
@@ -59,7 +75,7 @@ export class KnownPeers {
     this.#init = init
   }
 
-  /** Reads the list from disk. Deletes entries that are damaged or too old. */
+  /** Loads the list from disk, deleting entries that are corrupt or have expired. */
   async load(): Promise<void> {
     const drop: TableOp[] = []
     const oldest = confirmedNow(this.#clock) - FORGET_AFTER_MS
@@ -75,17 +91,19 @@ export class KnownPeers {
     if (drop.length > 0) await this.#table?.batch(drop)
   }
 
+  /** Returns all known peers, whether or not they are connected. */
   all(): KnownPeer[] {
     return [...this.#peers.values()]
   }
 
+  /** Returns the entry for a peer, or undefined if the peer is not known. */
   get(peerId: string): KnownPeer | undefined {
     return this.#peers.get(peerId)
   }
 
   /**
-   * Whether the peer is a member, the user asked for it, or it was connected again a day after the
-   * first time.
+   * Checks whether the peer counts as reliable: it is a cluster member, the user explicitly
+   * connected to it, or it was seen again at least a day after its first connection.
    */
   isReliable(peerId: string): boolean {
     if (this.#init.isMember(peerId)) return true
@@ -94,7 +112,10 @@ export class KnownPeers {
     return peer.explicit || peer.seenAtMs - peer.metAtMs >= RELIABLE_AFTER_MS
   }
 
-  /** Adds or updates a peer. New addresses come first. `explicit` stays set once it is true. */
+  /**
+   * Adds or updates a peer, putting the new addresses first. Once `explicit` is set, this method
+   * never clears it.
+   */
   async remember(
     peerId: string,
     addrs: readonly string[],
@@ -122,7 +143,7 @@ export class KnownPeers {
     if (operations.length > 0) await this.#table?.batch(operations)
   }
 
-  /** Records that the peer is connected, or was connected until now. */
+  /** Updates the time at which the peer was last seen connected. */
   async seen(peerId: string): Promise<void> {
     const peer = this.#peers.get(peerId)
     if (peer === undefined) return
@@ -130,7 +151,7 @@ export class KnownPeers {
     if (this.#isSeenStale(peer)) await this.#table?.batch([this.#write(peer)])
   }
 
-  /** Clears `explicit`. The peer is then kept like any other one that was met. */
+  /** Clears the peer's `explicit` flag, so that it expires like any other known peer. */
   async release(peerId: string): Promise<void> {
     const peer = this.#peers.get(peerId)
     if (peer === undefined || !peer.explicit) return
@@ -139,8 +160,8 @@ export class KnownPeers {
   }
 
   /**
-   * Removes peers over the limit, those known for the shortest time first. An attacker can create
-   * any number of new peer ids, but not old ones.
+   * Evicts peers until the list is within its limit, starting with those known for the shortest
+   * time. An attacker can create any number of new peer ids, but not old ones.
    */
   #evict(): TableOp[] {
     const surplus = this.#peers.size - PEERS_MAX
@@ -152,8 +173,8 @@ export class KnownPeers {
       .map((peer) => ({ ...peer, seenAtMs: isConnected(peer.peerId) ? now : peer.seenAtMs }))
       .sort((a, b) => a.seenAtMs - b.seenAtMs)
     const old = candidates.slice(0, Math.max(surplus, candidates.length - NEWEST_KEPT))
-    // The sort is stable: of peers that were known for the same time, the one not seen for longest
-    // is removed.
+    // The sort is stable, so among peers known for equally long, the least recently seen is
+    // evicted.
     old.sort((a, b) => a.seenAtMs - a.metAtMs - (b.seenAtMs - b.metAtMs))
     return old.slice(0, surplus).map(({ peerId }) => {
       this.#peers.delete(peerId)

@@ -1,6 +1,7 @@
 /**
- * The mDNS packets with which peers find each other. They follow libp2p's specification, with a service name of our own,
- * and are compatible with those of version 0.2.0: https://github.com/libp2p/specs/blob/master/discovery/mdns.md
+ * Encodes and decodes the mDNS packets that peers use to find each other. They follow libp2p's
+ * specification with our own service name, and are compatible with version 0.2.0:
+ * https://github.com/libp2p/specs/blob/master/discovery/mdns.md
  */
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import dnsPacket from 'dns-packet'
@@ -11,20 +12,29 @@ import { PEER_ADDRS_MAX } from './peer-store.js'
 const MDNS_SERVICE = '_dps._udp.local'
 const SERVICE_LABEL = Buffer.from('_dps')
 const ADDR_PREFIX = 'dnsaddr='
-/** With this many addresses, a response still fits into the 1280 bytes that every IPv6 link carries. */
+/**
+ * Maximum number of addresses in a response, chosen so that it fits in the minimum IPv6 MTU of 1280
+ * bytes.
+ */
 const SENT_ADDRS_MAX = 7
-/** The limits of RFC 6762, section 17, and of one string in a TXT record. */
+/** Maximum sizes of an mDNS packet (RFC 6762, section 17) and of one string in a TXT record. */
 const PACKET_BYTES_MAX = 9000
 const STRING_BYTES_MAX = 255
 const TTL_SECONDS = 120
 
 export type LanPacket = { kind: 'query' } | { kind: 'response'; peerId: string; addrs: Multiaddr[] }
 
+/** Encodes an mDNS query that asks for all nodes on the local network. */
 export function encodeLanQuery(): Buffer {
   return dnsPacket.encode({ type: 'query', questions: [{ name: MDNS_SERVICE, type: 'PTR' }] })
 }
 
-/** @param addrs multiaddrs without the peer id, the most useful one first */
+/**
+ * Encodes the mDNS response that advertises a peer. Addresses that don't fit in the packet are
+ * omitted.
+ *
+ * @param addrs multiaddrs without the peer id, the most useful one first
+ */
 export function encodeLanResponse(peerId: string, addrs: readonly string[]): Buffer {
   const instance = `${peerId}.${MDNS_SERVICE}`
   const data = addrs
@@ -41,7 +51,10 @@ export function encodeLanResponse(peerId: string, addrs: readonly string[]): Buf
   })
 }
 
-/** Returns undefined for a packet that is malformed or is about another service. Addresses have no peer id. */
+/**
+ * Decodes an mDNS query or response. Returns undefined if the packet is malformed or belongs to
+ * another service. The returned addresses do not include the peer id.
+ */
 export function decodeLanPacket(bytes: Buffer): LanPacket | undefined {
   // Most mDNS traffic is about printers and speakers, and needn't be parsed.
   if (bytes.length > PACKET_BYTES_MAX || !bytes.includes(SERVICE_LABEL)) return undefined

@@ -1,9 +1,9 @@
 /**
- * Finds peers on the local network with multicast DNS (RFC 6762), for nodes and devices. It uses every interface, over
- * IPv4 and IPv6, and needs no route.
+ * Discovers peers on the local network with multicast DNS (RFC 6762). Both nodes and devices use
+ * it. It runs on every interface, over IPv4 and IPv6, and does not need a route.
  *
- * It stays on the link: packets from outside the subnets of this machine are ignored, and a response is multicast only
- * on the interface on which the query arrived.
+ * Discovery is confined to the local link: packets from outside this machine's subnets are ignored,
+ * and a response is multicast only on the interface on which the query arrived.
  */
 import { createSocket, type RemoteInfo, type Socket } from 'node:dgram'
 import { once } from 'node:events'
@@ -15,52 +15,69 @@ import { decodeLanPacket, encodeLanQuery, encodeLanResponse } from './lan-packet
 const MDNS_PORT = 5353
 const GROUPS = { 4: '224.0.0.251', 6: 'ff02::fb' }
 /**
- * Pause after the first query on a link. It doubles up to the regular interval, because multicast is often lost on
- * Wi-Fi, and a new IPv6 address can't send during its first second.
+ * Delay after the first query on a link. It doubles until it reaches the regular interval. The
+ * early queries are repeated because multicast packets are often lost on Wi-Fi, and a new IPv6
+ * address can't send during its first second.
  */
 const FIRST_PAUSE_MS = 1000
-/** Minimum time between two responses on one link. A query that comes earlier is answered when this time is over. */
+/**
+ * Minimum time between two responses on one link. The response to an earlier query is delayed until
+ * this time has passed.
+ */
 const RESPONSE_GAP_MS = 150
-/** IP addresses with a port of TCP or QUIC. Names and relays would let anybody direct a peer to other hosts. */
+/**
+ * Matches an IP address with a TCP or QUIC port. DNS names and relays are excluded because they
+ * would let anyone direct a peer to other hosts.
+ */
 const DIRECT_ADDR = /^\/ip[46]\/[^/]+\/(tcp\/\d+|udp\/\d+\/quic-v1)$/
 
 export interface LanDiscoveryInit {
-  /** Time between two queries on a link, apart from the first few. */
+  /** Interval between queries on a link, after the first few. */
   intervalMs: number
-  /** The peer that this program announces. Without it, it only asks. */
+  /** The peer that this process advertises. If omitted, the process only sends queries. */
   self?: {
     peerId: string
-    /** Returns the multiaddrs, without the peer id, to announce on the interface of this address. */
+    /** Returns the multiaddrs, without the peer id, to advertise on the interface of `link`. */
     addrsOn(link: InterfaceAddress): string[]
   }
   /**
-   * Called for each response of another peer. Anybody on the network can send one, so it proves nothing.
+   * Called for each response from another peer. Responses are unauthenticated, because anyone on
+   * the network can send one.
    *
-   * @param addrs multiaddrs without the peer id. All are private, or in a subnet of this machine
+   * @param addrs multiaddrs without the peer id. All of them are private or in one of this
+   *   machine's subnets
    */
   onPeer(peerId: string, addrs: string[]): void
 }
 
-/** One subnet of IPv4, or all of IPv6, on one interface. */
+/**
+ * A link on which mDNS runs: either one IPv4 subnet of an interface, or all of its IPv6 addresses.
+ */
 interface LanLink {
   own: InterfaceAddress
   socket: Socket | undefined
-  /** Why the socket could not be set up, or why the latest packet could not be sent. */
+  /** The error from setting up the socket or from sending the most recent packet. */
   error?: string | undefined
-  /** When another peer last asked on this link. */
+  /** The time at which another peer last sent a query on this link. */
   heardQueryMs: number
   respondedMs: number
   responseTimer?: NodeJS.Timeout | undefined
 }
 
-/** Does nothing before the first call of {@link use}. No method throws: {@link describe} reports the failures. */
+/**
+ * Sends mDNS queries and responses on all local links. It is inactive until {@link use} is first
+ * called. No method throws; failures are reported by {@link describe}.
+ */
 export class LanDiscovery {
   readonly #init: LanDiscoveryInit
   #interfaces: readonly InterfaceAddress[] = []
   #links: LanLink[] = []
   #sockets: Socket[] = []
   #queryTimer: NodeJS.Timeout | undefined
-  /** Orders all work on the sockets, because the outgoing interface is a setting of the socket and not of a packet. */
+  /**
+   * Serializes all socket operations, because the outgoing interface is set on the socket rather
+   * than per packet.
+   */
   #queue: Promise<void> = Promise.resolve()
   #isStopped = false
 
@@ -68,7 +85,10 @@ export class LanDiscovery {
     this.#init = init
   }
 
-  /** Starts, or starts again after the interfaces have changed. Resolves when the sockets are open. */
+  /**
+   * Starts discovery on the given interfaces, or restarts it after they have changed. Resolves when
+   * the sockets are open.
+   */
   use(interfaces: readonly InterfaceAddress[]): Promise<void> {
     return this.#inTurn(async () => {
       this.#close()
@@ -83,12 +103,16 @@ export class LanDiscovery {
     })
   }
 
+  /** Stops discovery permanently and closes the sockets. */
   stop(): Promise<void> {
     this.#isStopped = true
     return this.#inTurn(async () => this.#close())
   }
 
-  /** Lists the links, each with its failure if it has one: `eth0 (IPv4), eth0 (IPv6 fails: EADDRINUSE)`. */
+  /**
+   * Describes each link and its error, if it has one. For example: `eth0 (IPv4), eth0 (IPv6 fails:
+   * EADDRINUSE)`.
+   */
   describe(): string {
     const texts = this.#links.map(
       ({ own, error }) => `${own.name} (IPv${own.family}${error ? ` fails: ${error}` : ''})`,
@@ -96,7 +120,7 @@ export class LanDiscovery {
     return [...new Set(texts)].join(', ') || 'no interface'
   }
 
-  /** Whether there are links to other machines, and mDNS fails on all of them. */
+  /** Whether this machine has LAN links and mDNS fails on all of them. */
   get isBroken(): boolean {
     const lan = this.#links.filter(({ own }) => own.isLan)
     return lan.length > 0 && lan.every(({ error }) => error !== undefined)
@@ -107,7 +131,7 @@ export class LanDiscovery {
     return this.#queue
   }
 
-  /** Opens one socket for these links, which all have the same IP version. */
+  /** Opens one socket for the given links, which must all use the same IP version. */
   async #open(links: readonly LanLink[]): Promise<void> {
     const family = links[0]?.own.family
     if (family === undefined) return
@@ -118,7 +142,7 @@ export class LanDiscovery {
     try {
       await once(socket.bind(MDNS_PORT), 'listening')
       socket.setMulticastTTL(255)
-      // Other peers on this machine must hear the packets too.
+      // Other peers on this machine must receive the packets too.
       socket.setMulticastLoopback(true)
     } catch (error) {
       for (const link of links) link.error = codeOf(error)
@@ -142,11 +166,15 @@ export class LanDiscovery {
     for (const socket of this.#sockets.splice(0)) socket.close()
   }
 
-  /** Asks on each link. A peer also receives and answers its own query, and so announces itself. */
+  /**
+   * Sends a query on each link and schedules the next round. A peer also receives and responds to
+   * its own query, which is how it announces itself.
+   */
   #query(pauseMs: number, isRegular = false): void {
     const { intervalMs } = this.#init
     for (const link of this.#links) {
-      // Responses are multicast, so the query of one peer serves all (RFC 6762, section 7.3).
+      // Responses are multicast, so one peer's query serves everyone on the link (RFC 6762, section
+      // 7.3).
       const isServed = isRegular && performance.now() - link.heardQueryMs < 0.9 * intervalMs
       if (!isServed) this.#send(link, encodeLanQuery())
     }
@@ -190,8 +218,9 @@ export class LanDiscovery {
   }
 
   /**
-   * Returns the links on which a sender can be: none if it is outside of this machine's subnets. Node.js doesn't tell
-   * on which interface a packet has arrived, so its source address has to.
+   * Returns the links that a sender may be on, or none if it is outside this machine's subnets.
+   * Node.js does not report which interface a packet arrived on, so the link is inferred from the
+   * source address.
    */
   #linksTo(ip: string, zone: string | undefined): LanLink[] {
     return this.#links.filter(({ own }) => {
@@ -201,7 +230,10 @@ export class LanDiscovery {
     })
   }
 
-  /** Returns the form in which this machine can dial an announced address, or nothing if it shouldn't. */
+  /**
+   * Converts an advertised address to the form in which this machine can dial it. Returns an empty
+   * array if it should not be dialled.
+   */
   #dialable(addr: Multiaddr, link: InterfaceAddress, isFromHere: boolean): string[] {
     const [text, ip] = [addr.toString(), ipOf(addr)]
     if (!DIRECT_ADDR.test(text) || !isNearby(ip, this.#interfaces)) return []
@@ -232,7 +264,10 @@ export class LanDiscovery {
   }
 }
 
-/** A machine without a network uses loopback, so that the peers on it still find each other. */
+/**
+ * Builds the list of links from the machine's interfaces. A machine without a network uses
+ * loopback, so that peers on the same machine still find each other.
+ */
 function linksOf(interfaces: readonly InterfaceAddress[]): LanLink[] {
   const lan = interfaces.filter(({ isLan }) => isLan)
   const loopback = interfaces.filter(({ address }) => address === '127.0.0.1')
@@ -244,7 +279,7 @@ function linksOf(interfaces: readonly InterfaceAddress[]): LanLink[] {
     .map((own) => ({ own, socket: undefined, heardQueryMs: -Infinity, respondedMs: -Infinity }))
 }
 
-/** The form in which `node:dgram` wants an interface. */
+/** Formats an interface the way that the multicast methods of `node:dgram` expect it. */
 function multicastInterfaceOf({ family, address, zone }: InterfaceAddress): string {
   return family === 4 ? address : `::%${zone}`
 }

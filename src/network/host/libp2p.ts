@@ -28,11 +28,14 @@ import type { HostStore } from './store.js'
 import { nodeTcp } from './tcp.js'
 import { nodeYamux } from './yamux.js'
 
-/** A DHT of our own. Peers of other systems never enter its routing tables. */
+/**
+ * The protocol id of this program's own DHT. A separate id keeps peers of other systems out of its
+ * routing tables.
+ */
 const KAD_PROTOCOL = '/dps/kad/1.0.0'
-/** The DHT of nodes that talk only to the members of their cluster. */
+/** The protocol id of the DHT for nodes that only connect to members of their cluster. */
 const MEMBERS_KAD_PROTOCOL = '/dps/kad-members/1.0.0'
-/** The protocol of the DHT in which a host with these settings takes part. */
+/** Returns the DHT protocol id for a host with the given settings. */
 export function kadProtocolOf({
   kadProtocol,
   membersOnly = false,
@@ -43,7 +46,7 @@ export function kadProtocolOf({
   return kadProtocol ?? (membersOnly ? MEMBERS_KAD_PROTOCOL : KAD_PROTOCOL)
 }
 
-/** The ping protocol that all libp2p nodes speak. */
+/** The id of the standard ping protocol, which all libp2p nodes support. */
 export const PING_PROTOCOL = '/ipfs/ping/1.0.0'
 
 export interface DpsServices extends Record<string, unknown> {
@@ -51,15 +54,18 @@ export interface DpsServices extends Record<string, unknown> {
   ping: Ping
   identify: unknown
   identifyPush: unknown
-  /** Parts of libp2p that its interface doesn't show. */
+  /** Exposes libp2p internals that are not part of its public interface. */
   connector: {
-    /** Turns any stream of bytes into a connection. */
+    /** Upgrades any byte stream to a libp2p connection. */
     upgrader: Upgrader
     transportManager: RaceComponents['transportManager']
     connectionManager: unknown
-    /** All addresses on which this node listens, with its peer id. */
+    /** Returns all addresses that this node listens on, including its peer id. */
     listenAddrs(): Multiaddr[]
-    /** Dials without libp2p's queue, which would join another dial to the same peer. */
+    /**
+     * Dials an address directly, bypassing libp2p's dial queue, which would merge it with another
+     * dial to the same peer.
+     */
     dialAtOnce(
       addr: Multiaddr,
       options: { signal: AbortSignal; initiator: boolean; localPort: number | undefined },
@@ -70,25 +76,29 @@ export type DpsLibp2p = Libp2p<DpsServices>
 
 export interface Libp2pSettings extends Transports {
   privateKey: PrivateKey
-  /** Without it, the host is only a client of the DHT. */
+  /** The DHT database. If undefined, the host acts only as a DHT client. */
   store: HostStore | undefined
   logger: ComponentLogger
-  /** Public addresses that the node has found itself, without its peer id. */
+  /** Returns the public addresses that the node has discovered for itself, without its peer id. */
   foundAddrs(): readonly string[]
   agent: string
   dialTimeoutMs: number
   addressAgeMs: number
   kadProtocol: string
-  /** Whether a peer may take part in the DHT. */
+  /** Checks whether a peer may participate in the DHT. */
   dhtAdmits(peerId: string): boolean
   gater: ConnectionGater
   lanAddrsOf: DialQueueInit['lanAddrsOf']
-  /** Chooses which addresses of the listeners other peers are told. */
+  /** Selects which of the listeners' addresses are advertised to other peers. */
   publish(bound: Multiaddr[]): Multiaddr[]
 }
 
+/**
+ * Creates a libp2p instance with this program's transports, limits and services. The instance is
+ * not started.
+ */
 export async function createLibp2pNode(settings: Libp2pSettings): Promise<DpsLibp2p> {
-  // libp2p leaves out public addresses until several strangers have confirmed them, which never
+  // libp2p omits public addresses until several other peers have confirmed them, which never
   // happens in a small cluster.
   const announceFilter = (confirmed: Multiaddr[]): Multiaddr[] => {
     if (settings.announce.length > 0) return confirmed
@@ -108,17 +118,18 @@ export async function createLibp2pNode(settings: Libp2pSettings): Promise<DpsLib
     connectionEncrypters: [nodeNoise()],
     streamMuxers: [nodeYamux()],
     connectionManager: {
-      // `Admission` enforces the limits, and chooses which connection makes room for a new one.
+      // `ConnectionAdmission` enforces the limits and chooses which connection to evict for a new
+      // one.
       maxConnections: Number.POSITIVE_INFINITY,
       maxIncomingPendingConnections: Number.POSITIVE_INFINITY,
       inboundConnectionThreshold: Number.POSITIVE_INFINITY,
       dialTimeout: settings.dialTimeoutMs,
       inboundUpgradeTimeout: settings.dialTimeoutMs,
-      // `Redialler` reconnects, because libp2p gives up after some attempts.
+      // `Redialler` handles reconnection, because libp2p gives up after a few attempts.
       reconnectRetries: 0,
     },
-    // These pings only measure the latency. They are late during bulk transfers, so `Liveness` decides which
-    // connections are dead.
+    // These pings only measure latency. They are delayed during bulk transfers, so `Liveness`
+    // decides which connections are dead.
     connectionMonitor: { abortConnectionOnPingFailure: false, pingInterval: 5 * 60_000 },
     connectionGater: settings.gater,
     peerStore: { maxAddressAge: settings.addressAgeMs, maxPeerAge: settings.addressAgeMs },
@@ -131,8 +142,8 @@ export async function createLibp2pNode(settings: Libp2pSettings): Promise<DpsLib
         transportManager,
         connectionManager,
         dialAtOnce: (addr, options) => {
-          // With `initiator: false`, libp2p still lets yamux play the client, unless the direction
-          // of the socket is changed too.
+          // With `initiator: false`, libp2p still runs yamux in the client role unless the socket's
+          // direction is changed too.
           const upgradeOutbound = (socket: MultiaddrConnection, settings: UpgraderOptions) => {
             if (!options.initiator) socket.direction = 'inbound'
             return upgrader.upgradeOutbound(socket, settings)

@@ -4,16 +4,26 @@ import type { Clock } from '../../base/index.js'
 import { isLoopback, networkOf } from '../../parsing/index.js'
 
 export interface InboundLimiterInit {
-  /** Connections per second that one address may open on average. @default 10 */
+  /**
+   * Average number of connections per second that one IP address may open.
+   * @default 10
+   */
   perSecond?: number
-  /** Connections that one address may open at once after a pause. @default 30 */
+  /**
+   * Number of connections that one IP address may open in a burst after being idle.
+   * @default 30
+   */
   burst?: number
   /**
-   * The rate for loopback addresses, which many nodes and tests on this machine share.
+   * The rate limit for loopback addresses, which is higher because all nodes and tests on this
+   * machine share them.
    * @default 1000
    */
   loopbackPerSecond?: number
-  /** Number of addresses to remember. The one unused for longest is removed first. @default 4096 */
+  /**
+   * Maximum number of addresses to track. The least recently used address is evicted first.
+   * @default 4096
+   */
   addressesMax?: number
 }
 
@@ -22,6 +32,7 @@ interface Bucket {
   atMs: number
 }
 
+/** Rate-limits incoming connections per IP address, using token buckets. */
 export class InboundLimiter {
   readonly #clock: Clock
   readonly #perSecond: number
@@ -37,7 +48,7 @@ export class InboundLimiter {
     this.#buckets = new LRUCache({ max: init.addressesMax ?? 4096 })
   }
 
-  /** Whether to accept a connection from this IP address. If so, it uses up one token. */
+  /** Checks whether to accept a connection from this IP address, and consumes one token if so. */
   admit(address: string): boolean {
     const loopback = isLoopback(address)
     const rate = loopback ? this.#loopbackPerSecond : this.#perSecond

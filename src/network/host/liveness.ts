@@ -1,11 +1,12 @@
 /**
- * Closes dead connections. When a peer changes its address or loses power, no packet reports it, and TCP retransmits
- * for a quarter of an hour.
+ * Detects and closes dead connections. When a peer changes its address or loses power, no packet
+ * reports it, and TCP keeps retransmitting for a quarter of an hour.
  *
- * A connection is alive as long as any bytes arrive on it. Whether a ping is answered in time doesn't matter, because
- * on a slow link it waits behind megabytes of data. Each side makes sure that the other receives something by sending
- * a heartbeat, which is a yamux ping, when either direction has been quiet. So the sender of a slow transfer hears the
- * receiver's heartbeats, and the receiver hears the data.
+ * A connection counts as alive as long as any bytes arrive on it. Ping timeouts are not used,
+ * because on a slow link a ping waits behind megabytes of data. Instead, each side makes sure that
+ * the other receives something by sending a heartbeat (a yamux ping) whenever either direction has
+ * been idle. During a slow transfer, the sender therefore receives the receiver's heartbeats, and
+ * the receiver receives the data.
  */
 import type { Socket } from 'node:net'
 import type { Connection } from '@libp2p/interface'
@@ -14,27 +15,35 @@ import { DpsError } from '../../base/index.js'
 import type { InterfaceAddress } from './interfaces.js'
 
 /**
- * Time between two calls of {@link Liveness.check}. Silence is counted in checks and not in milliseconds, so a process
- * that was busy or suspended first reads what has arrived meanwhile.
+ * Interval between calls to {@link Liveness.check}. Idle time is counted in checks rather than
+ * milliseconds, so that a process that was busy or suspended first gets to read the data that
+ * arrived in the meantime.
  */
 export const LIVENESS_CHECK_MS = 4000
 /** A heartbeat is sent after this many checks without traffic in one direction. */
 const HEARTBEAT_CHECKS = 2
-/** A connection is closed after this many checks without a received byte: 20 to 24 s, and 12 s after the heartbeat. */
+/**
+ * A connection is closed after this many checks without receiving any data. That is 20 to 24 s in
+ * total, and 12 s after the heartbeat.
+ */
 const DEAD_CHECKS = 5
 /**
- * The same (five minutes) for a peer that sends no heartbeats, such as version 0.2.0, while it may still be reading
- * a backlog. It stays silent until our ping has come through the backlog.
+ * Number of checks without data (five minutes) after which a connection is closed if the peer sends
+ * no heartbeats, as in version 0.2.0, and may still be reading a backlog. Such a peer sends nothing
+ * until our ping has made it through the backlog.
  */
 const BACKLOG_DEAD_CHECKS = 75
-/** Fewer unconfirmed bytes than this don't delay a ping for long, even on a slow link. */
+/**
+ * Number of unacknowledged bytes above which the peer may have a backlog. Less than this does not
+ * delay a ping for long, even on a slow link.
+ */
 const BACKLOG_BYTES = 32 * 1024
 /**
- * Tells heartbeats from yamux's own pings, which count up from 0, and from those of `SendWindow`, which have the next
- * id. Every version echoes any id.
+ * The ping id of heartbeats. It distinguishes them from yamux's own pings, which count up from 0,
+ * and from those of `SendWindow`, which use the next higher id. Every version echoes any id.
  */
 const HEARTBEAT_ID = 0x7fff_fffe
-/** The flag of a yamux ping that asks for a response. */
+/** The yamux flag that marks a ping as a request rather than a response. */
 const SYN = 1
 
 /** The private members of libp2p's connection and of its yamux muxer that are used here. */
@@ -46,11 +55,17 @@ interface ConnectionInternals {
   }
 }
 
-/** Watches the connections of one libp2p instance. Its owner calls {@link check} every {@link LIVENESS_CHECK_MS}. */
+/**
+ * Monitors the connections of one libp2p instance and aborts dead ones. The owner must call
+ * {@link check} every {@link LIVENESS_CHECK_MS}.
+ */
 export class Liveness {
   readonly #watches = new Map<Connection, ConnectionWatch>()
 
-  /** Starts watching a new connection, until it closes. QUIC connections are left to QUIC's own idle timeout. */
+  /**
+   * Monitors a new connection until it closes. QUIC connections are ignored, because QUIC has its
+   * own idle timeout.
+   */
   watch(connection: Connection): void {
     const internals = connection as unknown as ConnectionInternals
     if (internals.muxer?.sendPing === undefined || connection.status !== 'open') return
@@ -58,7 +73,10 @@ export class Liveness {
     connection.addEventListener('close', () => this.#watches.delete(connection), { once: true })
   }
 
-  /** Bytes received on an open connection. Counted before decryption, so it also grows while a large frame is arriving. */
+  /**
+   * Returns the number of bytes received on an open connection. They are counted before decryption,
+   * so the count also grows while a large frame is still arriving.
+   */
   receivedBytes(connection: Connection): number {
     return this.#watches.get(connection)?.receivedBytes ?? 0
   }
@@ -74,7 +92,8 @@ export class Liveness {
     const dead = []
     for (const [connection, watch] of this.#watches) {
       const reason = watch.check(own)
-      // A relayed connection can wait behind other traffic of the relay. It ends when one of its two hops does.
+      // Relayed connections are not aborted, because they can be delayed by the relay's other
+      // traffic. They close when one of their two hops does.
       if (reason === undefined || !connection.direct) continue
       connection.abort(new DpsError('UNAVAILABLE', reason))
       dead.push({ connection, reason })
@@ -87,15 +106,24 @@ class ConnectionWatch {
   receivedBytes = 0
   readonly #muxer: NonNullable<ConnectionInternals['muxer']>
   readonly #localAddress: string
-  /** Some local addresses, such as 127.0.0.2, work without ever being listed. */
+  /**
+   * Whether the local address has ever appeared in the interface list. Some local addresses, such
+   * as 127.0.0.2, work without being listed.
+   */
   #wasAddressListed = false
   #sentBytes = 0
-  /** Checks since bytes were last received, and last sent. -1 if that was after the last check. */
+  /**
+   * Number of checks since data was last received and last sent, respectively. The value is -1 if
+   * that happened after the most recent check.
+   */
   #silentChecks = -1
   #idleChecks = -1
   #peerSendsHeartbeats = false
   #unansweredHeartbeats = 0
-  /** `#sentBytes` at the latest heartbeat, and at the latest one that was answered. */
+  /**
+   * The value of `#sentBytes` at the most recent heartbeat, and at the most recent acknowledged
+   * heartbeat.
+   */
   #sentBytesAtHeartbeat = 0
   #confirmedBytes = 0
 
@@ -115,7 +143,8 @@ class ConnectionWatch {
       this.#idleChecks = -1
       return sendData(data)
     }
-    // Yamux itself allows only one ping at a time, and treats other responses as protocol errors.
+    // Intercept heartbeats, because yamux allows only one ping at a time and treats other responses
+    // as protocol errors.
     this.#muxer.handlePing = (header) => {
       if (header.length !== HEARTBEAT_ID) return handlePing(header)
       if (header.flag === SYN) {
@@ -129,13 +158,17 @@ class ConnectionWatch {
     this.#sendHeartbeat()
   }
 
-  /** Sends a heartbeat if one is due. @returns why the connection is dead, or undefined if it may be alive */
+  /**
+   * Sends a heartbeat if one is due, and checks whether the connection is dead.
+   *
+   * @returns the reason why the connection is dead, or undefined if it may be alive
+   */
   check(ownAddresses: ReadonlySet<string>): string | undefined {
     const silent = ++this.#silentChecks
     const idle = ++this.#idleChecks
     const isListed = ownAddresses.has(this.#localAddress)
     this.#wasAddressListed ||= isListed
-    // Waits for some silence, because an address also disappears while a cable is loose for a moment.
+    // Also require some idle time, because an address disappears briefly when a cable is loose.
     if (this.#wasAddressListed && !isListed && silent >= HEARTBEAT_CHECKS) {
       return `this machine no longer has the address ${this.#localAddress}`
     }
@@ -155,7 +188,7 @@ class ConnectionWatch {
     try {
       this.#muxer.sendPing?.(HEARTBEAT_ID)
     } catch {
-      // The connection is closing. If that hangs, its silence ends it.
+      // The connection is already closing. If that hangs, the idle timeout aborts it.
     }
   }
 }

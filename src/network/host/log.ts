@@ -1,14 +1,14 @@
-/** Sends libp2p's log messages to the node's log. libp2p prints nothing itself. */
+/** Forwards libp2p's log messages to the node's log, so that libp2p prints nothing itself. */
 import type { ComponentLogger, Logger } from '@libp2p/interface'
 import type { Clock } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 
 /**
- * Errors that are normal in a swarm although libp2p logs them as errors: peers disconnect, time
- * out, refuse, or don't speak a protocol. Listed by the error's name or errno.
+ * Names and errnos of errors that libp2p logs as errors but that are normal in a swarm, where peers
+ * disconnect, time out, refuse connections or don't support a protocol.
  */
 const ROUTINE = new Set([
-  // Errors of this program. The part that ended the stream with one logs it if necessary.
+  // This program's own errors. The code that aborted the stream logs them if necessary.
   'DpsError',
   'AbortError',
   'AggregateError',
@@ -45,26 +45,32 @@ const ROUTINE = new Set([
   'ENETUNREACH',
   'EPIPE',
   'ETIMEDOUT',
-  // A failed listener ends the start, and `Host.start` reports the reason.
+  // A failed listener aborts startup, and `Host.start` reports the reason.
   'UnsupportedListenAddressesError',
   'EACCES',
   'EADDRINUSE',
   'EADDRNOTAVAIL',
 ])
 
-/** At most one warning per minute for each component, so that a hostile peer can't fill the log. */
+/**
+ * Minimum interval between warnings from the same component, so that a malicious peer can't flood
+ * the log.
+ */
 const WARNING_EVERY_MS = 60_000
 
 /**
- * @param stopping after it aborts, errors are only logged as details, because databases and
- * connections are being closed
+ * Creates a libp2p logger that writes to the node's log. Unexpected errors become rate-limited
+ * warnings, and routine errors are logged at debug level.
+ *
+ * @param stopping once this signal is aborted, errors are only logged at debug level, because
+ *   databases and connections are being closed
  */
 export function libp2pLogger(log: Log, clock: Clock, stopping: AbortSignal): ComponentLogger {
   const lastWarningMs = new Map<string, number>()
 
   const forComponent = (name: string): Logger => {
-    // The name of a stream's logger includes its connection. Warnings are limited by the component
-    // alone.
+    // The name of a stream's logger includes its connection, but warnings are rate-limited per
+    // component.
     const part = name.split(':').slice(0, 2).join(':')
     const detail = (format: unknown, args: unknown[]): void => {
       if (log.isLevelEnabled('trace')) {
@@ -103,8 +109,8 @@ function isRoutine(thrown: Error | undefined): boolean {
 }
 
 /**
- * Formats a message like libp2p's own logger, with `%s %d %o %p %a %c %e …`. Each value is replaced
- * by its text.
+ * Formats a message with the placeholders of libp2p's own logger (`%s %d %o %p %a %c %e …`). Each
+ * placeholder is replaced with the string form of its argument.
  */
 export function formatMessage(format: unknown, args: readonly unknown[]): string {
   if (typeof format !== 'string') return [format, ...args].map(textOf).join(' ')

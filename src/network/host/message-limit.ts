@@ -3,15 +3,18 @@ import type { Stream, StreamMessageEvent } from '@libp2p/interface'
 import { DpsError } from '../../base/index.js'
 
 /**
- * Resets the stream as soon as the peer begins a length-prefixed message of more than `bytesMax`.
- * Call it before anything else reads from the stream.
+ * Resets the stream as soon as the peer starts a length-prefixed message that is larger than
+ * `bytesMax`. Must be called before anything else reads from the stream.
  */
 export function limitMessages(stream: Stream, bytesMax: number): void {
-  /** Bytes of the current message that have not arrived yet. */
+  /** Number of bytes of the current message that have not arrived yet. */
   let missing = 0
-  /** The length of the next message, as far as it has arrived. It is a varint, lowest bits first. */
+  /**
+   * The length prefix of the next message, as decoded so far. It is a varint with the least
+   * significant bits first.
+   */
   let length = 0
-  /** The value of the next bit of the length. */
+  /** The place value of the next bit of the length prefix. */
   let scale = 1
   const onMessage = (event: StreamMessageEvent) => {
     const { data } = event

@@ -1,15 +1,22 @@
-/** The one timer with which a node or a device notices dead connections and changes of its own addresses. */
+/**
+ * Runs the single timer that a node or device uses to detect dead connections and changes to its
+ * own IP addresses.
+ */
 import type { Libp2p } from '@libp2p/interface'
 import type { Log } from '../../observability/index.js'
 import { type InterfaceAddress, readInterfaces } from './interfaces.js'
 import { LIVENESS_CHECK_MS, Liveness } from './liveness.js'
 
 export interface NetworkMonitorInit {
-  /** Called with the first addresses of this machine, and whenever they change. Node.js has no event for that. */
+  /**
+   * Called with this machine's initial addresses and whenever they change. They are polled, because
+   * Node.js has no event for this.
+   */
   onChange?(interfaces: readonly InterfaceAddress[]): void
   log?: Log
 }
 
+/** Periodically checks for dead connections and for changes to this machine's IP addresses. */
 export class NetworkMonitor {
   readonly liveness = new Liveness()
   readonly #init: NetworkMonitorInit
@@ -20,17 +27,23 @@ export class NetworkMonitor {
     this.#init = init
   }
 
-  /** Watches all connections that `node` opens or accepts from now on. */
+  /**
+   * Starts the periodic checks, and monitors all connections that `node` opens or accepts from now
+   * on.
+   */
   start(node: Libp2p): void {
     node.addEventListener('connection:open', ({ detail }) => this.liveness.watch(detail))
     this.#timer = setInterval(() => this.#check(), LIVENESS_CHECK_MS).unref()
   }
 
+  /** Stops the periodic checks, leaving connections open. */
   stop(): void {
     clearInterval(this.#timer)
   }
 
-  /** Reads the addresses of this machine now, reports a change, and returns them. */
+  /**
+   * Reads and returns this machine's current addresses, calling `onChange` if they have changed.
+   */
   refresh(): readonly InterfaceAddress[] {
     const before = JSON.stringify(this.#interfaces)
     try {

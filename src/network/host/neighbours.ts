@@ -9,33 +9,46 @@ import { addrsOnLink } from './own-addresses.js'
 import { PEER_ADDRS_MAX } from './peer-store.js'
 
 const QUERY_INTERVAL_MS = 10_000
-/** Anybody on the network can invent peers, so both their number and that of the dials to them are limited. */
+/**
+ * Limits on the number of remembered peers and concurrent dials. They are needed because anyone on
+ * the network can advertise fake peers.
+ */
 const NEIGHBOURS_MAX = 512
 const DIALS_MAX = 32
-/** Time for which a peer's addresses are used after its last response. It is the TTL of the records. */
+/**
+ * How long a peer's addresses are used after its last response. This equals the TTL of the mDNS
+ * records.
+ */
 const FORGET_MS = 120_000
 
 export interface NeighboursComponents {
   peerId: string
-  /** The addresses of this node's listeners. */
+  /** Returns the addresses of this node's listeners. */
   boundAddrs(): Multiaddr[]
-  /** Whether the node should connect to this peer now. */
+  /** Checks whether the node should connect to this peer now. */
   wants(peerId: string): boolean
   dial(peerId: string): Promise<unknown>
   background: BackgroundWork
 }
 
 interface Neighbour {
-  /** The most recently announced first. */
+  /** The peer's multiaddrs, most recently announced first. */
   addrs: string[]
-  /** Why the latest dial failed. */
+  /** The error message of the most recent failed dial. */
   error?: string | undefined
 }
 
+/**
+ * Discovers peers on the local network with mDNS, and dials those that the node should be connected
+ * to.
+ */
 export class Neighbours {
   readonly #parts: NeighboursComponents
   readonly #discovery: LanDiscovery
-  /** Kept apart from the peer store, because these addresses are unproven, and some are valid only on this machine. */
+  /**
+   * The peers that responded to mDNS queries. They are kept separate from the peer store because
+   * their addresses are unverified, and some are valid only on this machine.
+   */
   readonly #heard = new LRUCache<string, Neighbour>({ max: NEIGHBOURS_MAX, ttl: FORGET_MS })
   readonly #dialling = new Set<string>()
   #interfaces: readonly InterfaceAddress[] = []
@@ -52,12 +65,13 @@ export class Neighbours {
     })
   }
 
-  /** Starts, or starts again after the interfaces have changed. */
+  /** Starts discovery on the given interfaces, or restarts it after they have changed. */
   use(interfaces: readonly InterfaceAddress[]): Promise<void> {
     this.#interfaces = interfaces
     return this.#discovery.use(interfaces)
   }
 
+  /** Stops mDNS discovery permanently and closes its sockets. */
   stop(): Promise<void> {
     return this.#discovery.stop()
   }
@@ -67,7 +81,7 @@ export class Neighbours {
     return this.#heard.get(peerId)?.addrs ?? []
   }
 
-  /** Says where mDNS asks, and what came of it. */
+  /** Describes, in one line, which interfaces mDNS queries and how many peers have responded. */
   describe(): string {
     const heard = [...this.#heard.values()]
     const error = heard.find((neighbour) => neighbour.error !== undefined)?.error
@@ -75,7 +89,7 @@ export class Neighbours {
     return `mDNS on ${this.#discovery.describe()}: ${count} answered${error ? ` (${error})` : ''}`
   }
 
-  /** Returns a warning if mDNS works on no interface. */
+  /** Returns a health warning if mDNS fails on every interface. */
   problems(): { message: string; hint: string }[] {
     if (!this.#discovery.isBroken) return []
     const message = `this node cannot search the local network for peers: ${this.#discovery.describe()}`
@@ -90,7 +104,7 @@ export class Neighbours {
     neighbour.addrs = [...new Set([...addrs, ...neighbour.addrs])].slice(0, PEER_ADDRS_MAX)
     this.#heard.set(peerId, neighbour)
     if (!this.#parts.wants(peerId)) return
-    // A second dial joins the running one, and gives it the new addresses.
+    // A second dial joins the one in progress and adds the new addresses to it.
     if (this.#dialling.has(peerId) ? !hasNews : this.#dialling.size >= DIALS_MAX) return
     this.#parts.background.run(this.#dial(peerId, neighbour))
   }

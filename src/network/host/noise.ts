@@ -1,6 +1,7 @@
 /**
- * Noise that frees the buffers of large transfers at once. Each byte is in a new buffer before and after the cipher, and
- * V8 would begin a full garbage collection for every 30 MiB of them. See docs/decisions/0142.
+ * A Noise encrypter that frees the buffers of large transfers immediately. Every byte passes
+ * through a new buffer both before and after the cipher, and V8 would otherwise start a full
+ * garbage collection for every 30 MiB of such buffers. See docs/decisions/0142.
  */
 import { Socket } from 'node:net'
 import { noise } from '@chainsafe/libp2p-noise'
@@ -8,15 +9,21 @@ import type { MessageStream } from '@libp2p/interface'
 import { Uint8ArrayList } from 'uint8arraylist'
 import { copyOf, doneWith, handOver, isHandedOver } from '../../base/index.js'
 
-/** The library decrypts smaller packets in place. */
+/** The Noise library decrypts packets smaller than this in place. */
 const IN_PLACE_BYTES = 1200
 
-/** A member of the library's connection that its interface doesn't show. */
+/**
+ * Exposes an internal method of the Noise library's connection that is not part of its public
+ * interface.
+ */
 interface DecryptingStream extends MessageStream {
   decrypt(packet: Uint8ArrayList): Uint8Array | Uint8ArrayList
 }
 
-/** The encryption of this program. Its plaintext is handed over: see `doneWith`. */
+/**
+ * Returns the connection encrypter that this program uses. Ownership of decrypted buffers passes to
+ * the reader; see `doneWith`.
+ */
 export function nodeNoise(): ReturnType<typeof noise> {
   const create = noise()
   return (components) => {
@@ -25,7 +32,7 @@ export function nodeNoise(): ReturnType<typeof noise> {
       const secure = encrypter[name].bind(encrypter)
       encrypter[name] = async (connection, options) => {
         const secured = await secure(connection, options)
-        // The buffers of a relayed connection also have the bytes of other streams.
+        // Skip relayed connections, because their buffers also contain bytes of other streams.
         if ('socket' in connection && connection.socket instanceof Socket) {
           freeSent(connection.socket)
           freeReceived(connection.socket, secured.connection as DecryptingStream)
@@ -37,7 +44,10 @@ export function nodeNoise(): ReturnType<typeof noise> {
   }
 }
 
-/** After the handshake, the socket gets only new buffers from the cipher. */
+/**
+ * Frees each buffer once the socket has written it. This is safe because, after the handshake, the
+ * socket only gets fresh buffers from the cipher.
+ */
 function freeSent(socket: Socket): void {
   const write = socket.write.bind(socket)
   socket.write = (bytes: Uint8Array) => {

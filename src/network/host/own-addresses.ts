@@ -1,4 +1,4 @@
-/** Chooses where a node listens, and which of its addresses it tells to other peers. */
+/** Chooses which addresses a node listens on, and which of them it advertises to other peers. */
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import { isLoopback } from '../../parsing/index.js'
 import { withoutPeer } from './address.js'
@@ -12,15 +12,19 @@ import {
 } from './interfaces.js'
 import { PEER_ADDRS_MAX } from './peer-store.js'
 
-/** Returns `listen`, plus an IPv6 listener for each TCP listener on all IPv4 addresses if `localIpv6` is set. */
+/**
+ * Returns the multiaddrs to listen on: `listen`, plus an IPv6 counterpart for each TCP listener on
+ * 0.0.0.0 if `localIpv6` is set.
+ */
 export function listenAddrsOf({ listen, localIpv6 }: HostInit): string[] {
   const ports = listen.flatMap((addr) => /^\/ip4\/0\.0\.0\.0\/tcp\/(\d+)$/.exec(addr)?.[1] ?? [])
   return [...listen, ...(localIpv6 ? ports.map((port) => `/ip6/::/tcp/${port}`) : [])]
 }
 
 /**
- * Chooses the addresses that all peers are told. Those of the listener that `localIpv6` adds come last and are thinned
- * out, because invitations have space for only a few, and a member's record for {@link PEER_ADDRS_MAX}.
+ * Selects the addresses to advertise to all peers. The addresses of the listener that `localIpv6`
+ * adds come last and are pruned, because an invitation can hold only a few addresses and a member
+ * record at most {@link PEER_ADDRS_MAX}.
  *
  * @param bound the addresses of the listeners, with wildcards expanded
  */
@@ -34,9 +38,10 @@ export function publishedAddrs(bound: Multiaddr[], { localIpv6 }: HostInit): Mul
 }
 
 /**
- * Returns the multiaddrs, without the peer id, at which neighbours on one interface can reach this node. Unlike the
- * addresses that all peers are told, they include link-local ones. A node that doesn't listen on this interface gives
- * its loopback addresses, which only peers on the same machine use.
+ * Returns the multiaddrs, without the peer id, at which peers on the network of one interface can
+ * reach this node. Unlike the addresses advertised to all peers, these include link-local
+ * addresses. If the node does not listen on this interface, its loopback addresses are returned,
+ * which only peers on the same machine use.
  *
  * @param bound the addresses of the listeners, with wildcards expanded
  */
@@ -47,7 +52,8 @@ export function addrsOnLink(
   init: HostInit,
 ): string[] {
   const here = interfaces.filter(({ name }) => name === link.name)
-  // A link-local IPv6 address is only useful to a peer that hears it over IPv6, and so knows its zone.
+  // A link-local IPv6 address is only useful to a peer that receives it over IPv6, and therefore
+  // knows its zone.
   const ipv6 = announcedIpv6(here).filter((own) => link.family === 6 || !isLinkLocal(own.address))
   const preferred = [...here.filter(({ family }) => family === 4), ...ipv6]
   const wildcards = listenAddrsOf(init).filter((addr) => /^\/ip.\/(0\.0\.0\.0|::)\//.test(addr))

@@ -1,5 +1,5 @@
 /**
- * Limits how many addresses libp2p's peer store keeps for a peer. All of them come from other
+ * Limits how many addresses libp2p's peer store keeps per peer. All addresses come from other
  * peers, through identify, the DHT or mDNS. The limit keeps writes to the store fast.
  */
 
@@ -9,21 +9,24 @@ import { withoutPeer } from './address.js'
 
 export const PEER_ADDRS_MAX = 16
 /**
- * Enough for a host name of 64 characters with port and peer id. A short limit matters, because the
- * DHT's answers contain hundreds of addresses.
+ * Maximum size of a stored multiaddr, in bytes. It fits a 64-character host name with a port and a
+ * peer id. The limit is kept low because DHT responses contain hundreds of addresses.
  */
 const ADDR_BYTES_MAX = 128
-/** Further addresses in one message are ignored. */
+/** Maximum number of addresses read from one message. Any others are ignored. */
 const ADDRS_READ_MAX = 4 * PEER_ADDRS_MAX
 
 /**
- * An announcement repeats its sender's addresses thousands of times. The same addresses are written
- * at most once a minute.
+ * Minimum time before the same addresses are written again for a peer. An announcement repeats its
+ * sender's addresses thousands of times.
  */
 const MERGE_AGAIN_MS = 60_000
 const MERGES_MAX = 1024
 
-/** Replaces the methods that write to `peerStore` with ones that apply the limits. */
+/**
+ * Patches the write methods of `peerStore` so that they enforce the limits on the number and size
+ * of addresses.
+ */
 export function limitPeerStore(peerStore: PeerStore): void {
   const merge = peerStore.merge.bind(peerStore)
   const patch = peerStore.patch.bind(peerStore)
@@ -59,8 +62,8 @@ export function limitPeerStore(peerStore: PeerStore): void {
     let peer = last?.addrs === addrs && now - last.atMs < MERGE_AGAIN_MS ? last.peer : undefined
     if (peer === undefined) {
       const known = (await peerStore.get(peerId, options).catch(() => undefined))?.addresses ?? []
-      // Any peer can send addresses of any other peer, so addresses that the peer itself has signed
-      // are kept.
+      // Any peer can send addresses for any other peer, so addresses signed by the peer itself take
+      // priority.
       const signed = known.filter(({ isCertified }) => isCertified)
       peer = await patch(
         peerId,
@@ -87,7 +90,7 @@ function addressesIn({
   ]
 }
 
-/** Returns the first {@link PEER_ADDRS_MAX} different addresses. */
+/** Returns the first {@link PEER_ADDRS_MAX} distinct addresses, skipping any that are too long. */
 function distinct(addresses: readonly Address[]): Address[] {
   const found = new Map<string, Address>()
   for (const address of addresses) {

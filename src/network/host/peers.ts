@@ -1,4 +1,4 @@
-/** Describes connected peers, and finds a peer by the text that a user typed. */
+/** Describes connected peers, and resolves a name or id prefix that the user typed to a peer. */
 import type { Connection, Stream } from '@libp2p/interface'
 import { byteStream } from '@libp2p/utils'
 import type { Multiaddr } from '@multiformats/multiaddr'
@@ -10,13 +10,15 @@ import { nameOfAgent } from './agent.js'
 
 export interface ConnectedPeer {
   peerId: string
-  /** Address of the oldest connection, with the peer id. */
+  /** The remote address of the oldest connection, including the peer id. */
   addr: string
   direction: 'inbound' | 'outbound'
   connections: number
   streams: number
   connectedAtMs: number
-  /** Latest measured round trip. Absent for a moment after the connection was opened. */
+  /**
+   * The most recently measured round-trip time. It is briefly absent after the connection opens.
+   */
   latencyMs?: number
   /** The agent string that the peer reported: `dps-node/0.2.0 …`. */
   agent?: string
@@ -24,21 +26,24 @@ export interface ConnectedPeer {
   name?: string
 }
 
-/** Facts about a connected peer. They are dropped when it disconnects. */
+/** Information about a connected peer, which is discarded when the peer disconnects. */
 export interface PeerFacts {
   agent?: string
   latencyMs?: number
-  /** Addresses on which the peer says that it listens. */
+  /** The listen addresses that the peer reported. */
   listenAddrs?: Multiaddr[]
-  /** See {@link referralAddrs}. */
+  /** The addresses to use when referring other peers to this one. See {@link referralAddrs}. */
   referral?: ReferralAddrs
 }
 
-/** The addresses under which a connected peer is passed on to others, without its id. */
+/**
+ * The addresses, without the peer id, that are given to other peers when they are referred to a
+ * connected peer.
+ */
 export interface ReferralAddrs {
   /** Whether the peer is connected through loopback. */
   isLocal: boolean
-  /** For askers on this machine, and for all others. */
+  /** The addresses for requesters on this machine. All other requesters get `remote`. */
   local: string[]
   remote: string[]
 }
@@ -47,7 +52,10 @@ const PREFIX_CHARS_MIN = 6
 const PING_BYTES = 32
 const REFERRAL_ADDRS_MAX = 4
 
-/** Chooses a few of a peer's addresses, beginning with those at the IP address from which it is connected. */
+/**
+ * Selects a few of a peer's addresses for use in referrals, preferring those with the IP address
+ * that the peer is connected from.
+ */
 export function referralAddrs(
   listenAddrs: readonly Multiaddr[],
   connectedFrom: Multiaddr,
@@ -60,6 +68,10 @@ export function referralAddrs(
   return { isLocal: isLoopback(ip), local: isLoopback(ip) ? best(ranked) : remote, remote }
 }
 
+/**
+ * Summarizes a peer's connections and reported details. The address, direction and connection time
+ * are those of the oldest connection.
+ */
 export function describePeer(
   peerId: string,
   connections: readonly Connection[],
@@ -83,9 +95,9 @@ export function describePeer(
 }
 
 /**
- * Finds a peer in `names` (peer id → node name). Any peer can claim any name, so a match by name of
- * another peer is ignored if a cluster member matches too.
- * @throws DpsError like `Host.resolvePeer`
+ * Finds a peer in `names` (peer id → node name) by its id, an id prefix or its name. Any peer can
+ * claim any name, so a non-member that matches by name is ignored if a cluster member also matches.
+ * @throws DpsError with the same codes as `Host.resolvePeer`
  */
 export function matchPeer(
   prefixOrName: string,
@@ -119,7 +131,10 @@ export function matchPeer(
   })
 }
 
-/** Measures one echo on a stream of libp2p's ping protocol, in milliseconds. */
+/**
+ * Sends one ping on a stream of libp2p's ping protocol and returns the round-trip time in
+ * milliseconds.
+ */
 export async function roundTrip(
   stream: Stream,
   clock: Clock,
@@ -137,6 +152,7 @@ export async function roundTrip(
   return latencyMs
 }
 
+/** Registers the gauges for the number of connected peers and known peers. */
 export function measurePeers(
   metrics: Metrics | undefined,
   counts: { connected(): number; known(): number },

@@ -1,4 +1,11 @@
 /**
+ * Polyfills functions that libp2p needs but Node.js 20 does not have. Import this module before any
+ * libp2p module.
+ *
+ * libp2p 3.3 calls `Promise.withResolvers` in its streams, which was added in Node.js 22.
+ */
+
+/**
  * Adds functions that libp2p needs and Node.js 20 doesn't have. Import it before any libp2p module.
  *
  * libp2p 3.3 calls `Promise.withResolvers` in its streams. Node.js has it since version 22.

@@ -1,35 +1,57 @@
-/** Limits the provider records that other peers can store here, for each peer and in total. */
+/**
+ * Limits the number of provider records that other peers can store on this node, both per peer and
+ * in total.
+ */
 import type { Level } from 'level'
 
 /**
- * The key format of kad-dht: `/dht/provider/<multihash in base32>/<peer id>` → varint of
- * milliseconds.
+ * The key prefix of provider records. kad-dht maps `/dht/provider/<multihash in base32>/<peer id>`
+ * to a timestamp in milliseconds, encoded as a varint.
  */
 export const PROVIDER_PREFIX = '/dht/provider/'
 
-/** In a swarm of more than 20 peers, each one stores only a part of another peer's records. */
+/**
+ * Default maximum number of records per peer. In a swarm of more than 20 peers, each node stores
+ * only some of another peer's records.
+ */
 const PEER_RECORDS_MAX = 20_000
-/** The keys of these records are in memory, and take about 20 MB. */
+/**
+ * Default maximum number of records in total. Their keys are held in memory and use about 20 MB.
+ */
 const RECORDS_MAX = 100_000
 /**
- * When the total is too high, it is reduced to this share, so that not every write has to delete.
+ * When the total exceeds the limit, it is reduced to this fraction of the limit, so that not every
+ * write has to evict records.
  */
 const SHARE_KEPT = 15 / 16
 
 export interface ProviderLimitsInit {
-  /** @default 20_000 */
+  /**
+   * Maximum number of provider records per peer.
+   * @default 20_000
+   */
   peerRecordsMax?: number
-  /** @default 100_000 */
+  /**
+   * Maximum number of provider records from all other peers combined.
+   * @default 100_000
+   */
   recordsMax?: number
 }
 
+/**
+ * Tracks the provider records of other peers and decides which ones to evict. The oldest records of
+ * the peers with the most records go first.
+ */
 export class ProviderLimits {
   readonly #db: Level<string, Uint8Array>
   readonly #peerRecordsMax: number
   readonly #recordsMax: number
   /** This node's peer id. Its own records are not limited. */
   self = ''
-  /** Keys of the records by peer id, the oldest first. Loaded at the first write of a record. */
+  /**
+   * The record keys of each peer, oldest first, keyed by peer id. Loaded when the first record is
+   * written.
+   */
   #records: Promise<Map<string, Set<string>>> | undefined
 
   constructor(db: Level<string, Uint8Array>, init: ProviderLimitsInit = {}) {
@@ -39,8 +61,8 @@ export class ProviderLimits {
   }
 
   /**
-   * Returns the keys of the records to delete when `writes` is written (`null` deletes a key). Call
-   * `reset` if the write fails.
+   * Accounts for a batch of `writes`, in which `null` deletes a key, and returns the keys of the
+   * records that must be evicted to stay within the limits. Call `reset` if the batch fails.
    */
   async surplus(writes: ReadonlyMap<string, Uint8Array | null>): Promise<string[]> {
     const changed = [...writes].filter(([key]) => this.#isForeign(key))
@@ -65,6 +87,7 @@ export class ProviderLimits {
     return surplus
   }
 
+  /** Discards the in-memory index, so that it is reloaded from the database on the next write. */
   reset(): void {
     this.#records = undefined
   }
@@ -74,8 +97,8 @@ export class ProviderLimits {
   }
 
   /**
-   * The number of records that one peer may have. It is lower than the normal limit if the total is
-   * too high.
+   * Returns the number of records that each peer may keep. This is lower than the normal per-peer
+   * limit if the total limit is exceeded.
    */
   #mostAllowed(counts: number[]): number {
     const total = counts.reduce((sum, count) => sum + count, 0)
@@ -112,11 +135,15 @@ function recordsOf(records: Map<string, Set<string>>, key: string): Set<string> 
   return fresh
 }
 
-/** Returns the peer id in a record's key. */
+/** Extracts the provider's peer id from a record key. */
 export function peerOfRecord(key: string): string {
   return key.slice(key.lastIndexOf('/') + 1)
 }
 
+/**
+ * Encodes a non-negative integer as an unsigned varint. Values above 32 bits, such as timestamps,
+ * are supported.
+ */
 export function varint(value: number): Uint8Array {
   const bytes: number[] = []
   let rest = value
@@ -128,6 +155,7 @@ export function varint(value: number): Uint8Array {
   return Uint8Array.from(bytes)
 }
 
+/** Decodes the unsigned varint at the start of `bytes`. */
 export function readVarint(bytes: Uint8Array): number {
   let value = 0
   let scale = 1

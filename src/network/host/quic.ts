@@ -1,6 +1,6 @@
 /**
- * QUIC as a second transport beside TCP. Its compiled module exists only for common systems, and is
- * loaded only by a node that listens on a QUIC address.
+ * Adds QUIC as a second transport alongside TCP. Its native module is available only for common
+ * platforms, and is loaded only if the node listens on a QUIC address.
  */
 import os from 'node:os'
 import type { quic } from '@chainsafe/libp2p-quic'
@@ -13,18 +13,19 @@ const MIB = 1024 * 1024
 export interface Transports {
   listen: readonly string[]
   announce: readonly string[]
-  /** Absent if the node uses only TCP. */
+  /** The QUIC transport factory. Absent if the node uses only TCP. */
   quic?: ReturnType<typeof quic>
 }
 
+/** Checks whether a multiaddr uses the QUIC transport. */
 export function isQuic(addr: string): boolean {
   return addr.includes('/quic-v1')
 }
 
 /**
- * Loads QUIC if `listen` has an address for it. If the module doesn't load, the result has only the
- * TCP addresses.
- * @throws DpsError FAILED_PRECONDITION if the module doesn't load and there is no TCP address
+ * Loads the QUIC transport if `listen` contains a QUIC address. If the native module fails to load,
+ * the result contains only the TCP addresses.
+ * @throws DpsError FAILED_PRECONDITION if the module fails to load and there is no TCP address
  */
 export async function loadTransports(
   { listen, announce = [] }: { listen: readonly string[]; announce?: readonly string[] },
@@ -36,12 +37,13 @@ export async function loadTransports(
     const { quic } = await import('@chainsafe/libp2p-quic')
     const transport = quic({
       handshakeTimeout: handshakeTimeoutMs,
-      // The same time after which `Liveness` gives up on a TCP connection.
+      // This matches the time after which `Liveness` closes an unresponsive TCP connection.
       maxIdleTimeout: 20_000,
       // The same limits as for streams over TCP.
       maxConcurrentStreamLimit: 1024,
       maxStreamData: 2 * MIB,
-      // Much more than one stream may have, so that paused streams don't stop the others.
+      // This is much larger than the per-stream limit, so that paused streams don't block the
+      // others.
       maxConnectionData: 64 * MIB,
     })
     return { listen, announce, quic: withCurrentAddresses(transport) }
@@ -60,8 +62,8 @@ export async function loadTransports(
 }
 
 /**
- * The library reads the machine's addresses only once, when it is loaded. With this, a listener on all addresses
- * reports those that the machine has now.
+ * Patches the QUIC transport so that a wildcard listener reports the machine's current addresses.
+ * The library itself reads them only once, when it is loaded.
  */
 function withCurrentAddresses(create: ReturnType<typeof quic>): ReturnType<typeof quic> {
   return (components) => {
@@ -90,7 +92,10 @@ function withCurrentAddresses(create: ReturnType<typeof quic>): ReturnType<typeo
   }
 }
 
-/** The library reports a system without usable UDP sockets as a mistake in its options. */
+/**
+ * Runs `create` and converts a failure into a clear error. The library misreports a system without
+ * usable UDP sockets as invalid options.
+ */
 function openSockets<T>(create: () => T): T {
   try {
     return create()
@@ -102,7 +107,7 @@ function openSockets<T>(create: () => T): T {
   }
 }
 
-/** The error for a QUIC address that a node without QUIC is asked to dial. */
+/** Creates the error for an attempt to dial a QUIC address from a node that does not use QUIC. */
 export function noQuicError(addr: string): DpsError {
   return new DpsError('FAILED_PRECONDITION', `cannot connect to ${addr}: this node uses only TCP`, {
     hint: 'use the TCP address of the peer, or add /ip4/0.0.0.0/udp/4101/quic-v1 to network.listen',

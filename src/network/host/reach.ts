@@ -1,4 +1,4 @@
-/** Connects to one peer and measures round trips. Each function has a timeout. */
+/** Dials and pings individual peers, with a timeout for each operation. */
 import type { Connection, PeerId, Stream } from '@libp2p/interface'
 import type { Multiaddr } from '@multiformats/multiaddr'
 import { type AbortOptions, type Clock, DpsError } from '../../base/index.js'
@@ -13,8 +13,10 @@ const PING_TIMEOUT_MS = 10_000
 export type DialAddress = PeerId | Multiaddr | Multiaddr[]
 
 /**
- * @param text names the target in errors
- * @param options.force whether to open a new connection even if there is one
+ * Connects to a peer within `options.timeoutMs`, and converts any failure to a `DpsError`.
+ *
+ * @param text identifies the target in error messages
+ * @param options.force whether to open a new connection even if one already exists
  */
 export async function dial(
   libp2p: DpsLibp2p,
@@ -33,7 +35,10 @@ export async function dial(
   }
 }
 
-/** Measures one round trip in milliseconds, then closes the stream. */
+/**
+ * Pings a peer on the given stream, closes the stream, and returns the round-trip time in
+ * milliseconds.
+ */
 export async function pingOn(
   stream: Stream,
   clock: Clock,

@@ -1,33 +1,33 @@
 /**
- * Redials important peers without giving up. libp2p gives up after five failures, but a swarm that
- * was down for a night must find itself again in the morning.
+ * Redials important peers indefinitely. libp2p gives up after five failures, but a swarm that was
+ * down overnight must reconnect in the morning.
  */
 import { backoffMs, type Random } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import { boundedSignal } from './signal.js'
 
 export interface DialTarget {
-  /** The address that the user gave, or the peer id. Unique among the targets. */
+  /** The target's unique key: either the address that the user gave, or the peer id. */
   key: string
-  /** Known from the address, or after the first connection. */
+  /** The peer id, taken from the address or learned from the first connection. */
   peerId?: string
-  /** Multiaddrs to dial. Called before each attempt, because addresses change. */
+  /** Returns the multiaddrs to dial. It is called before each attempt, because addresses change. */
   addrs(): readonly string[]
   /**
-   * `always` is for bootstrap peers and peers that the user connected to. `if-needed` is for peers
-   * that were met before. They are dialled only while too few reliable peers are connected, so that
-   * a node doesn't dial all peers of a large swarm.
+   * When to redial the target. `always` is for bootstrap peers and peers that the user explicitly
+   * connected to. `if-needed` is for previously seen peers, which are dialled only while too few
+   * reliable peers are connected, so that a node does not dial every peer of a large swarm.
    */
   keep: 'always' | 'if-needed'
 }
 
 export interface RedialComponents {
-  /** Resolves to the id of the connected peer. */
+  /** Dials the target and resolves to the id of the connected peer. */
   dial(target: DialTarget, signal: AbortSignal): Promise<string>
   isConnected(peerId: string): boolean
   /**
-   * Number of connected peers, without strangers that connected to this node. Attackers could
-   * otherwise keep the node from dialling the peers that it knows.
+   * Returns the number of connected peers, excluding unknown peers that connected to this node. If
+   * those counted, an attacker could stop the node from dialling the peers that it knows.
    */
   reliableCount(): number
   log: Log
@@ -35,39 +35,52 @@ export interface RedialComponents {
 }
 
 export interface RedialInit {
-  /** Time before the first retry. It doubles with each one. @default 1000 */
+  /**
+   * Delay before the first retry. It doubles with each retry.
+   * @default 1000
+   */
   minMs?: number
-  /** Longest time between two retries. @default 60000 */
+  /**
+   * Maximum delay between two retries.
+   * @default 60000
+   */
   maxMs?: number
-  /** Time limit of one attempt. @default 15000 */
+  /**
+   * Timeout for one dial attempt.
+   * @default 15000
+   */
   timeoutMs?: number
-  /** With this many reliable peers, `if-needed` targets are not dialled. @default 8 */
+  /**
+   * Number of connected reliable peers at which `if-needed` targets are no longer dialled.
+   * @default 8
+   */
   enoughPeers?: number
 }
 
-/** Number of attempts at the same time. */
+/** Maximum number of concurrent dial attempts. */
 const PARALLEL_MAX = 8
 /**
- * A shorter connection counts as a failure, because a full peer closes some connections right after
- * accepting them.
+ * Minimum lifetime of a connection that counts as successful. A shorter one counts as a failure,
+ * because a peer at its connection limit closes some connections right after accepting them.
  */
 const STABLE_MS = 10_000
 
 interface State {
   target: DialTarget
-  /** Failed attempts since the last connection. */
+  /** Number of failed attempts since the last connection. */
   failures: number
-  /** Why the latest attempt failed. Undefined after a connection. */
+  /** The error message of the most recent attempt. Cleared when the peer connects. */
   error?: string | undefined
-  /** Short connections in a row. */
+  /** Number of consecutive short-lived connections. */
   shortLived: number
   connectedAtMs: number
   timer: NodeJS.Timeout | undefined
   dialling: boolean
-  /** True after the user disconnected the peer, until it is connected again. */
+  /** True from the time the user disconnects the peer until it connects again. */
   isSuspended: boolean
 }
 
+/** Keeps a set of peers connected by redialling them with exponential backoff. */
 export class Redialler {
   readonly #parts: RedialComponents
   readonly #minMs: number
@@ -87,8 +100,8 @@ export class Redialler {
   }
 
   /**
-   * Dials at once, in the background. If the target exists already, its schedule is kept, and
-   * `always` replaces `if-needed`.
+   * Adds a target and starts dialling it in the background. If the target already exists, it keeps
+   * its schedule, and `always` overrides `if-needed`.
    */
   add(target: DialTarget): void {
     const known = this.#states.get(target.key)
@@ -110,6 +123,10 @@ export class Redialler {
     this.#schedule(fresh, 0)
   }
 
+  /**
+   * Records that a peer has connected, which cancels its pending retry and resets its failure
+   * count.
+   */
   connected(peerId: string): void {
     for (const state of this.#of(peerId)) {
       clearTimeout(state.timer)
@@ -121,6 +138,7 @@ export class Redialler {
     }
   }
 
+  /** Records that a peer has disconnected, and schedules a redial. */
   disconnected(peerId: string): void {
     for (const state of this.#of(peerId)) {
       const isStable = performance.now() - state.connectedAtMs >= STABLE_MS
@@ -133,7 +151,10 @@ export class Redialler {
     }
   }
 
-  /** Cuts all pauses short, because this machine has joined another network. */
+  /**
+   * Runs all pending retries immediately. Call this when the machine has joined a different
+   * network.
+   */
   retryNow(): void {
     for (const state of this.#states.values()) {
       state.failures = Math.min(state.failures, 1)
@@ -141,7 +162,10 @@ export class Redialler {
     }
   }
 
-  /** Says in one sentence how the attempts to reach a target have ended. Undefined if there is no such target. */
+  /**
+   * Describes the outcome of the attempts to reach a target in one sentence. Returns undefined if
+   * there is no such target.
+   */
   describe(key: string): string | undefined {
     const state = this.#states.get(key)
     if (state === undefined) return undefined
@@ -150,14 +174,14 @@ export class Redialler {
     return state.error ?? `${key} has not answered yet`
   }
 
-  /** Whether the user asked for this peer, or it is a bootstrap peer. */
+  /** Checks whether the peer is a bootstrap peer or one that the user explicitly connected to. */
   isWanted(peerId: string): boolean {
     return this.#of(peerId).some(
       ({ target, isSuspended }) => target.keep === 'always' && !isSuspended,
     )
   }
 
-  /** Stops dialling the peer until it is connected again. */
+  /** Stops redialling the peer until it connects again. */
   suspend(peerId: string): void {
     for (const state of this.#of(peerId)) {
       clearTimeout(state.timer)
@@ -166,6 +190,7 @@ export class Redialler {
     }
   }
 
+  /** Cancels all running and scheduled dials, and removes all targets. */
   stop(): void {
     this.#stopping.abort()
     for (const state of this.#states.values()) clearTimeout(state.timer)
@@ -177,7 +202,8 @@ export class Redialler {
   }
 
   #later(state: State): void {
-    // A single short connection has no effect, because nodes are sometimes restarted.
+    // A single short-lived connection does not increase the backoff, because nodes are sometimes
+    // restarted.
     const tries = state.failures + Math.max(0, state.shortLived - 1)
     this.#schedule(state, backoffMs(tries, this.#minMs, this.#maxMs, this.#parts.random))
   }
@@ -213,7 +239,7 @@ export class Redialler {
       this.#parts.log.info({ peer: target.peerId }, `connected to ${target.key}`)
     } catch (err) {
       state.failures += 1
-      // Warns once for each outage, not for each attempt.
+      // Warn once per outage rather than once per attempt.
       const level = state.failures === 1 && target.keep === 'always' ? 'warn' : 'debug'
       if (!this.#stopping.signal.aborted) {
         const { message } = err instanceof Error ? err : { message: String(err) }

@@ -1,6 +1,7 @@
 /**
- * Connections that are reserved for one protocol. On a shared connection, its small messages would
- * wait behind bulk data: in the socket, in noise's queue, and at the receiver.
+ * Manages connections that are reserved for a single protocol. On a shared connection, that
+ * protocol's small messages would wait behind bulk data in the socket, in the Noise queue, and at
+ * the receiver.
  */
 import type { Connection, Stream } from '@libp2p/interface'
 import { multiaddr } from '@multiformats/multiaddr'
@@ -13,14 +14,14 @@ import type { DpsLibp2p } from './libp2p.js'
 export interface ReservedStream {
   stream: Stream
   /**
-   * Ends the stream. Also closes the connection, unless other protocols use it: if the peer doesn't
-   * answer, the connection may be dead, and a new stream on it would fail too.
+   * Aborts the stream and closes its connection, unless other protocols are using it. If the peer
+   * is not responding, the connection may be dead, and a new stream on it would fail too.
    */
   cut(reason: DpsError): void
   /**
-   * Aborts the peer's other connections that were opened before this time (milliseconds since the
-   * epoch). After a network outage, TCP retries on an old connection only after a pause as long as
-   * the outage. New connections work at once.
+   * Aborts the peer's other connections that were opened before `thanMs` (milliseconds since the
+   * epoch). After a network outage, TCP retransmits on an old connection only after a delay as long
+   * as the outage, whereas new connections work immediately.
    */
   abortOlder(thanMs: number, reason: DpsError): void
 }
@@ -28,7 +29,10 @@ export interface ReservedStream {
 export interface ReservedConnectionsInit {
   connectionsOf(peerId: string): Connection[]
   libp2p(): DpsLibp2p
-  /** Connects with `dial`, or in another way if the peer can't be reached directly. */
+  /**
+   * Establishes a connection using `dial`, or by another route if the peer can't be reached
+   * directly.
+   */
   routes: {
     connect(
       peerId: string,
@@ -42,17 +46,21 @@ export interface ReservedConnectionsInit {
 const CLOSE_TIMEOUT_MS = 1000
 
 /**
- * libp2p joins a dial that is already running, so the new connection may also be used by others.
+ * Maximum number of attempts to get a suitable connection. libp2p merges concurrent dials, so a new
+ * connection may already be in use for another purpose.
  */
 const ATTEMPTS_MAX = 3
 
-/** The errors with which libp2p refuses a stream on a connection that works. */
+/** Names of the errors with which libp2p rejects a stream on a healthy connection. */
 const REFUSALS = new Set(['UnsupportedProtocolError', 'TooManyOutboundProtocolStreamsError'])
 
 function isRefusal(error: unknown): boolean {
   return REFUSALS.has(Object(error).name) || toDpsError(error).reason === 'OTHER_FORMAT'
 }
 
+/**
+ * Keeps reserved connections separate from shared ones, and opens each stream on the right kind.
+ */
 export class ReservedConnections {
   readonly #init: ReservedConnectionsInit
   readonly #reserved = new WeakSet<Connection>()
@@ -63,11 +71,16 @@ export class ReservedConnections {
     this.#init = init
   }
 
+  /** Checks whether the connection is reserved for a single protocol. */
   has(connection: Connection): boolean {
     return this.#reserved.has(connection)
   }
 
-  /** Reserves a connection for the protocol. @returns false if other protocols use it */
+  /**
+   * Marks a connection as reserved.
+   *
+   * @returns false if other protocols are already using it
+   */
   claim(connection: Connection): boolean {
     if (this.#shared.has(connection)) return false
     this.#reserved.add(connection)
@@ -75,10 +88,11 @@ export class ReservedConnections {
   }
 
   /**
-   * Opens a stream on a connection that is not reserved. Connects if there is none.
+   * Opens a stream on a connection that is not reserved, connecting first if there is none.
    *
-   * A connection that the peer has ended counts as open until this node reads or writes on it. So if one breaks while
-   * the stream is opened, the next one is tried, and at last a new one.
+   * A connection that the peer has closed still appears open until this node reads or writes on it.
+   * If a connection breaks while the stream is being opened, the next one is therefore tried, and
+   * finally a new one.
    */
   async openShared(peerId: string, protocol: string, signal: AbortSignal): Promise<Stream> {
     const { libp2p, routes } = this.#init
@@ -94,7 +108,7 @@ export class ReservedConnections {
         return await openStreamOn(connection, protocol, { signal })
       } catch (error) {
         const name = error instanceof Error ? error.name : ''
-        // Its multiplexer has closed, and its status still says open.
+        // The connection's multiplexer has closed, but its status is still open.
         if (name === 'ConnectionClosedError') connection.abort(error as Error)
         else if (free === undefined || signal.aborted || isRefusal(error)) throw error
       }
@@ -102,6 +116,10 @@ export class ReservedConnections {
     throw new DpsError('UNAVAILABLE', `no connection to ${peerId} can be shared`)
   }
 
+  /**
+   * Opens a stream on a reserved connection, dialling a new connection if there is none. `addrs`
+   * are tried in addition to the peer's known addresses.
+   */
   async openReserved(
     peerId: string,
     protocol: string,
@@ -149,7 +167,8 @@ export class ReservedConnections {
     const peer = parsePeerId(peerId)
     const plain = addrs.map((addr) => withoutPeer(parseMultiaddr(addr)))
     const multiaddrs = plain.map((addr) => multiaddr(withPeer(addr, peerId)))
-    // The peer may have moved, so the dial also races the addresses that are known from other sources.
+    // The peer's address may have changed, so the dial also races the addresses known from other
+    // sources.
     return await libp2p.dial(multiaddrs.length > 0 ? multiaddrs : peer, { signal, force: true })
   }
 
@@ -158,7 +177,7 @@ export class ReservedConnections {
     this.#shared.add(connection)
   }
 
-  /** Returns the open connections, direct ones first. */
+  /** Returns the open connections to the peer, direct ones first. */
   #openOf(peerId: string): Connection[] {
     const open = this.#init.connectionsOf(peerId).filter(({ status }) => status === 'open')
     return open.sort((a, b) => Number(b.direct) - Number(a.direct))
@@ -166,8 +185,8 @@ export class ReservedConnections {
 }
 
 /**
- * Closes the connection properly if the peer answers in time, otherwise aborts it. Either way it
- * counts as closed from now on.
+ * Closes a connection gracefully, or aborts it if the peer does not respond in time. In both cases,
+ * it counts as closed as soon as this is called.
  */
 export async function hangUp(connection: Connection, reason: DpsError): Promise<void> {
   try {
@@ -178,8 +197,8 @@ export async function hangUp(connection: Connection, reason: DpsError): Promise<
 }
 
 /**
- * Whether the stream carries this program's own data. libp2p's protocols and the DHT send only a
- * few bytes now and then.
+ * Checks whether the stream carries application data. libp2p's own protocols and the DHT don't
+ * count, because they only send a few bytes occasionally.
  */
 export function isDataStream({ protocol }: Stream): boolean {
   return protocol.startsWith('/dps/') && !protocol.startsWith('/dps/kad')

@@ -1,17 +1,22 @@
-/** Tells a user how a node has looked for peers. */
+/** Formats a report for the user on how a node has searched for peers. */
 
-/** Maximum number of bootstrap addresses, and of known peers, that are listed. */
+/** Maximum number of entries shown in each list (bootstrap addresses and known peers). */
 const LISTED_MAX = 3
 
 export interface SearchOutcomes {
-  /** What mDNS has found. Undefined if it is off. */
+  /** A summary of the mDNS results, or undefined if mDNS is off. */
   mdns: string | undefined
-  /** One sentence for each bootstrap address, and for each peer that is known from earlier connections. */
+  /**
+   * One sentence for each bootstrap address. `known` has one for each previously connected peer.
+   */
   bootstrap: readonly string[]
   known: readonly string[]
 }
 
-/** Returns one line, for example: `mDNS is off; no bootstrap address is set; no peers are known from earlier`. */
+/**
+ * Formats the outcome of a peer search as one line, for example: `mDNS is off; no bootstrap address
+ * is set; no previously known peers`.
+ */
 export function describeSearch({ mdns, bootstrap, known }: SearchOutcomes): string {
   return [
     mdns ?? 'mDNS is off',

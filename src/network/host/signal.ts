@@ -1,13 +1,21 @@
 /**
- * A signal that aborts after a time or with any of its parents. `done` removes its listeners from
- * the parents. `AbortSignal.any` would leave them on a long-lived parent in Node.js 20.
+ * An abort signal that fires after a timeout or when any of its parent signals aborts. Unlike
+ * `AbortSignal.any` in Node.js 20, it does not leak listeners on a long-lived parent, because
+ * `done` removes them.
  */
 export interface BoundedSignal {
   signal: AbortSignal
-  /** Call this when the work has ended. */
+  /**
+   * Clears the timer and removes the listeners from the parent signals. Call this when the work has
+   * finished.
+   */
   done(): void
 }
 
+/**
+ * Creates a signal that aborts with a `TimeoutError` after `ms` milliseconds, or earlier if any
+ * parent aborts. The caller must call `done` afterwards.
+ */
 export function boundedSignal(
   ms: number,
   ...parents: readonly (AbortSignal | undefined)[]

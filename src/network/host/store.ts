@@ -1,9 +1,11 @@
 /**
- * The database in which libp2p stores peers and provider records: LevelDB with some changes. The
- * swarm can restore all of its content. So writes may be delayed for some milliseconds and written
- * in batches. libp2p rewrites the record of a peer for each stream, so these records wait for another
- * write or a query, and don't wake the disk. While the disk is full, peers are kept in memory. Provider records are limited, and a
- * record is hidden when the addresses of its peer are no longer known.
+ * The LevelDB database in which libp2p stores peers and provider records.
+ *
+ * Everything in it can be recovered from the swarm, so writes are delayed for a few milliseconds
+ * and batched. libp2p rewrites a peer's record for every stream, so peer records are not flushed
+ * until another write or a query occurs, which avoids waking the disk. While the disk is full,
+ * peers are kept in memory. The number of provider records is limited, and a record is hidden once
+ * its peer's addresses are no longer known.
  */
 import { NotFoundError } from '@libp2p/interface'
 import { LevelDatastore } from 'datastore-level'
@@ -27,29 +29,42 @@ interface Pair {
   value: Uint8Array
 }
 
-/** Lifetime of a record (kad-dht's PROVIDERS_VALIDITY). */
+/** Lifetime of a provider record (kad-dht's PROVIDERS_VALIDITY). */
 export const PROVIDER_VALIDITY_MS = 48 * 3_600_000
 
-/** The keys of libp2p's peer store. */
+/** The key prefix of libp2p's peer store. */
 const PEER_PREFIX = '/peers/'
 
-/** Waiting writes are flushed after this time, or when there are this many. */
+/** Pending writes are flushed after this delay, or as soon as there are `PENDING_MAX` of them. */
 const FLUSH_AFTER_MS = 20
 const PENDING_MAX = 1024
-/** While writes fail: the time between attempts, and the number of writes kept in memory. */
+/**
+ * Interval between retries while writes are failing. Meanwhile, up to `UNWRITTEN_MAX` writes are
+ * kept in memory.
+ */
 const RETRY_MS = 1000
 const UNWRITTEN_MAX = 10_000
 /**
- * Number of providers in one answer of kad-dht. They are chosen at random, so that invented
+ * Maximum number of providers in one kad-dht response. They are chosen at random, so that fake
  * providers can't hide the real ones.
  */
 export const PROVIDERS_PER_ANSWER = 20
 const PROVIDERS_READ_MAX = 1000
-/** Writes in one turn of the event loop, before other work runs. They take some milliseconds. */
+/**
+ * Maximum number of writes per turn of the event loop before yielding to other work. This many take
+ * a few milliseconds.
+ */
 const WRITES_PER_TURN = 16
 
+/**
+ * A libp2p datastore that batches writes, keeps working on a full disk, and limits the provider
+ * records of other peers.
+ */
 export class HostStore extends LevelDatastore {
-  /** Waiting writes: the newest value by key, `null` for a deletion. Reads look here first. */
+  /**
+   * Pending writes: the latest value for each key, or `null` for a deletion. Reads check this map
+   * first.
+   */
   #pending = new Map<string, Uint8Array | null>()
   /** The batch that is being written. */
   #writing = new Map<string, Uint8Array | null>()
@@ -58,7 +73,10 @@ export class HostStore extends LevelDatastore {
   /** The error of the last write, if it failed. */
   #failure: unknown
   #isClosed = false
-  /** Number of writes in this turn of the event loop, and a promise that resolves at its end. */
+  /**
+   * Number of writes in the current turn of the event loop, and a promise that resolves when the
+   * turn ends.
+   */
   #writesThisTurn = 0
   #nextTurn: Promise<void> | undefined
   #self = ''
@@ -71,9 +89,10 @@ export class HostStore extends LevelDatastore {
   }
 
   /**
-   * Sets this node's id, and the check that hides records of unreachable peers. Before this call,
-   * all records are returned.
-   * @param reachable whether addresses of the peer are known; may restore them from another source
+   * Sets this node's peer id and the check that is used to hide the records of unreachable peers.
+   * Until this is called, all records are returned.
+   * @param reachable checks whether the peer's addresses are known, and may restore them from
+   *   another source
    */
   setPeers(self: string, reachable: (peerId: string) => Promise<boolean>): void {
     this.#self = self
@@ -81,15 +100,28 @@ export class HostStore extends LevelDatastore {
     this.#isReachable = reachable
   }
 
+  /**
+   * Queues a write of `value` under `key`. Reads see it immediately, but it reaches LevelDB only
+   * with the next flush.
+   */
   override async put(key: Key, value: Uint8Array, options?: AbortOptions): Promise<Key> {
     await this.#set(key.toString(), value, options)
     return key
   }
 
+  /**
+   * Queues the deletion of `key`. Reads see it immediately, but it reaches LevelDB only with the
+   * next flush.
+   */
   override async delete(key: Key, options?: AbortOptions): Promise<void> {
     await this.#set(key.toString(), null, options)
   }
 
+  /**
+   * Returns the value of `key`, including writes that have not been flushed yet.
+   *
+   * @throws NotFoundError if the key does not exist
+   */
   override async get(key: Key, options?: AbortOptions): Promise<Uint8Array> {
     const waiting = this.#unwritten(key.toString())
     if (waiting instanceof Uint8Array) return waiting
@@ -97,11 +129,16 @@ export class HostStore extends LevelDatastore {
     return super.get(key, options)
   }
 
+  /** Checks whether `key` exists, taking unflushed writes into account. */
   override async has(key: Key, options?: AbortOptions): Promise<boolean> {
     const waiting = this.#unwritten(key.toString())
     return waiting === undefined ? super.has(key, options) : waiting !== null
   }
 
+  /**
+   * Returns a batch that queues its operations like individual writes when committed. The batch is
+   * not atomic.
+   */
   override batch(): Batch {
     const ops: [string, Uint8Array | null][] = []
     return {
@@ -113,7 +150,12 @@ export class HostStore extends LevelDatastore {
     }
   }
 
-  // The base class declares a generator of pairs. `yield*` keeps its filters and orders.
+  /**
+   * Yields the entries that match the query, after flushing any pending writes that it covers. A
+   * query for the providers of one key omits expired records and unreachable peers, and a scan of
+   * all provider records omits this node's own. The base class applies the query's filters and
+   * ordering.
+   */
   override async *query(query: Query, options?: AbortOptions): AsyncGenerator<Pair> {
     if (query.prefix === undefined || this.#hasUnwritten(query.prefix)) await this.#tryFlush()
     const pairs = super.query(query, options)
@@ -122,6 +164,7 @@ export class HostStore extends LevelDatastore {
     else yield* pairs
   }
 
+  /** Yields the keys that match the query, after flushing pending writes. */
   override async *queryKeys(
     query: Parameters<LevelDatastore['queryKeys']>[0],
     options?: AbortOptions,
@@ -130,7 +173,7 @@ export class HostStore extends LevelDatastore {
     yield* super.queryKeys(query, options)
   }
 
-  /** Writes provider records for this peer in the format of kad-dht. */
+  /** Writes a provider record for `peerId` under each multihash, in kad-dht's format. */
   async putProvider(multihashTexts: Iterable<string>, peerId: string, atMs: number): Promise<void> {
     const value = varint(atMs)
     for (const text of multihashTexts) {
@@ -138,12 +181,14 @@ export class HostStore extends LevelDatastore {
     }
   }
 
+  /** Deletes the provider records of `peerId` for the given base32 multihashes. */
   async deleteProvider(multihashTexts: Iterable<string>, peerId: string): Promise<void> {
     for (const text of multihashTexts) await this.#set(`${PROVIDER_PREFIX}${text}/${peerId}`, null)
   }
 
+  /** Flushes pending writes and closes the database. Later writes fail with CANCELLED. */
   override async close(): Promise<void> {
-    // libp2p has timers that continue after its stop.
+    // Reject later writes, because some libp2p timers keep running after it has stopped.
     this.#isClosed = true
     try {
       await this.flush()
@@ -153,7 +198,7 @@ export class HostStore extends LevelDatastore {
     }
   }
 
-  /** Resolves when every write before this call is in LevelDB. */
+  /** Flushes pending writes, and resolves when every write made before this call is in LevelDB. */
   async flush(): Promise<void> {
     while (this.#flushed !== undefined || this.#pending.size > 0) {
       this.#flushed ??= this.#write().finally(() => {
@@ -163,7 +208,10 @@ export class HostStore extends LevelDatastore {
     }
   }
 
-  /** Flushes, but ignores a failure, so that data can still be read while the disk is full. */
+  /**
+   * Flushes pending writes but ignores failures, so that data can still be read while the disk is
+   * full.
+   */
   async #tryFlush(): Promise<void> {
     await this.flush().catch(() => {})
   }
@@ -202,8 +250,9 @@ export class HostStore extends LevelDatastore {
   }
 
   /**
-   * Peers are kept in memory while the disk is full. Provider records of other peers are refused,
-   * because they are sent again later.
+   * Handles a write while the database is failing, for example because the disk is full. Peers are
+   * kept in memory. Provider records from other peers are rejected, because they will be sent again
+   * later.
    */
   #keepUnwritten(key: string, value: Uint8Array | null): void {
     if (value !== null && this.#isForeignRecord(key)) throw this.#failure
@@ -253,8 +302,8 @@ export class HostStore extends LevelDatastore {
   }
 
   /**
-   * Hides expired records, and records of peers without known addresses. kad-dht looks up the
-   * addresses of every provider, and fails the whole answer if the peer store has forgotten one.
+   * Filters out expired records and records of peers with no known addresses. kad-dht looks up the
+   * addresses of every provider, and fails the whole response if the peer store has forgotten one.
    */
   async *#withoutUnreachable(pairs: Iterable<Pair> | AsyncIterable<Pair>): AsyncGenerator<Pair> {
     const found: Pair[] = []
@@ -262,7 +311,7 @@ export class HostStore extends LevelDatastore {
       if (!isExpired(pair.value)) found.push(pair)
       if (found.length === PROVIDERS_READ_MAX) break
     }
-    // Any of the records may be invented by an attacker, so a random selection is returned.
+    // Any of the records may be forged by an attacker, so return a random selection.
     if (found.length > PROVIDERS_PER_ANSWER) shuffle(found)
     let count = 0
     for (const pair of found) {
@@ -278,9 +327,9 @@ export class HostStore extends LevelDatastore {
   }
 
   /**
-   * Hides this node's own records from kad-dht's hourly check of all records. The check should
-   * delete expired records of other peers. But it would also provide our own again one by one,
-   * although only Discovery knows which are still needed.
+   * Hides this node's own records from kad-dht's hourly scan of all records. The scan is needed to
+   * delete other peers' expired records, but it would also re-announce our own one by one, even
+   * though only `Discovery` knows which are still needed.
    */
   async *#withoutOwn(pairs: Iterable<Pair> | AsyncIterable<Pair>): AsyncGenerator<Pair> {
     for await (const pair of pairs) {
@@ -302,8 +351,8 @@ function shuffle(pairs: Pair[]): void {
 }
 
 /**
- * Opens the store. A damaged database is renamed and replaced by an empty one, because the swarm
- * restores its content.
+ * Opens the DHT database at `path`. A corrupt database is moved aside and replaced with an empty
+ * one, because its contents can be recovered from the swarm.
  */
 export async function openHostStore(
   path: string,
@@ -313,7 +362,8 @@ export async function openHostStore(
   const open = async () => {
     const encodings = { keyEncoding: 'utf8', valueEncoding: 'view' } as const
     const make = () => reopeningLevel<string, Uint8Array>(path, encodings)
-    // The next start replaces it. Until then, wrong records cost only some failed dials.
+    // Corruption found by the scrub is ignored, because the next start replaces the database. Until
+    // then, bad records only cause a few failed dials.
     const db = await openScrubbed(make, path, { name: 'dht-scrub', onDamage: () => {} })
     const store = new HostStore(db, limits)
     await store.open()

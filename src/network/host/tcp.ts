@@ -1,11 +1,16 @@
-/** The TCP transport of nodes and devices: that of libp2p, with support for link-local IPv6 addresses. */
+/**
+ * The TCP transport used by nodes and devices. It extends libp2p's transport with support for
+ * link-local IPv6 addresses.
+ */
 import type { Server } from 'node:net'
 import { tcp } from '@libp2p/tcp'
 import { ipOf } from './interfaces.js'
 
 /**
- * A link-local address is only meaningful together with its interface (the zone). @libp2p/tcp ignores the zone when it
- * dials `/ip6zone/eth0/ip6/fe80::1/tcp/4101`, and drops each incoming socket whose remote address has one.
+ * Returns libp2p's TCP transport, patched to support link-local IPv6 addresses. Such an address is
+ * only meaningful together with its interface (the zone). @libp2p/tcp ignores the zone when it
+ * dials `/ip6zone/eth0/ip6/fe80::1/tcp/4101`, and drops any incoming socket whose remote address
+ * has a zone.
  */
 export function nodeTcp(): ReturnType<typeof tcp> {
   const create = tcp({ backlog: 511 })

@@ -1,4 +1,4 @@
-/** Checks the headers of yamux frames before libp2p's muxer handles the frames. */
+/** Validates the headers of yamux frames before libp2p's muxer processes them. */
 import type { Uint8ArrayList } from 'uint8arraylist'
 import { DpsError, MINUTE_MS } from '../../base/index.js'
 
@@ -7,10 +7,13 @@ const TYPE_AT = 1
 const FLAGS_AT = 3
 const LENGTH_AT = 8
 const DATA = 0
-/** Marks a new stream, or a ping that asks for an answer. */
+/** The yamux flag that marks a new stream or a ping request. */
 const SYN = 1
 
-/** Reads the frames of one connection, in whatever pieces they arrive. Stores only one header. */
+/**
+ * Validates the frame headers of one connection, regardless of how the data is split into pieces.
+ * It buffers at most one header.
+ */
 export class FrameChecker {
   readonly #frameBytesMax: number
   readonly #idleFramesMax: number
@@ -21,9 +24,12 @@ export class FrameChecker {
   #minuteStartMs = performance.now()
 
   /**
-   * @param frameBytesMax the largest valid body
-   * @param idleFramesMax pings and new streams that a peer may send in a minute beyond its frames with data. Correct
-   * peers send data on nearly every stream that they open, and a few pings
+   * Creates a checker for one connection.
+   *
+   * @param frameBytesMax the maximum size of a frame body
+   * @param idleFramesMax the number of pings and new streams that a peer may send per minute in
+   *   excess of its data frames. Well-behaved peers send data on nearly every stream that they
+   *   open, and only a few pings
    */
   constructor(frameBytesMax: number, idleFramesMax: number) {
     this.#frameBytesMax = frameBytesMax
@@ -31,10 +37,10 @@ export class FrameChecker {
   }
 
   /**
-   * Reads from the start of `data` to its end, or to the end of frame number `framesMax`.
-   * @returns the number of headers and of bytes that were read
-   * @throws DpsError INVALID_ARGUMENT if a frame is too large, or the peer only opens streams and
-   * pings
+   * Validates the frames in `data`, stopping at the end of the data or after `framesMax` frames.
+   * @returns the number of headers and the number of bytes that were read
+   * @throws DpsError INVALID_ARGUMENT if a frame is too large, or if the peer sends too many pings
+   *   and new streams without data
    */
   read(data: Uint8ArrayList, framesMax: number): { frames: number; bytes: number } {
     let frames = 0

@@ -1,4 +1,4 @@
-/** Yamux with limits for the peer. They protect the memory and the event loop of a node. */
+/** Wraps yamux with per-peer limits that protect a node's memory and event loop. */
 import { yamux } from '@chainsafe/libp2p-yamux'
 import type { MessageStream, Stream } from '@libp2p/interface'
 import { Uint8ArrayList } from 'uint8arraylist'
@@ -7,17 +7,23 @@ import { addSendWindow } from '../frames/send-window.js'
 import { FrameChecker } from './yamux-frames.js'
 
 export interface YamuxLimits {
-  /** Frames that a peer may send while the connection can't be written to. A correct peer stays far below it. */
+  /**
+   * Maximum number of frames that a peer may send while the connection is blocked for writing. A
+   * well-behaved peer stays far below this.
+   */
   framesUnreadMax: number
-  /** Frames of one connection before other work is done. On a busy machine, each may take 250 µs. */
+  /**
+   * Maximum number of frames processed for one connection before yielding to other work. On a busy
+   * machine, each may take 250 µs.
+   */
   framesPerTurn: number
-  /** See {@link FrameChecker}. */
+  /** Maximum number of pings and new streams without data per minute. See {@link FrameChecker}. */
   idleFramesMax: number
 }
 
 const LIMITS: YamuxLimits = { framesUnreadMax: 50_000, framesPerTurn: 100, idleFramesMax: 10_000 }
 
-/** The first window of each stream between nodes of this program. */
+/** The initial window size of each stream between nodes of this program. */
 const FIRST_WINDOW_BYTES = 1024 * 1024
 const WINDOW_BYTES_MAX = 2 * FIRST_WINDOW_BYTES
 
@@ -25,27 +31,37 @@ type YamuxInit = NonNullable<Parameters<typeof yamux>[0]>
 type YamuxFactory = ReturnType<ReturnType<typeof yamux>>
 type YamuxMuxer = ReturnType<YamuxFactory['createStreamMuxer']>
 
-/** The muxer of this program. Both ends need the same first window. */
+/**
+ * Returns the stream muxer that this program uses. Both ends of a connection must use the same
+ * initial window size.
+ */
 export function nodeYamux(): () => YamuxFactory {
   const streamOptions = {
     initialStreamWindowSize: FIRST_WINDOW_BYTES,
     maxStreamWindowSize: WINDOW_BYTES_MAX,
     // The window must be smaller than the read buffer.
     maxReadBufferLength: 2 * WINDOW_BYTES_MAX,
-    // Long-lived streams are often idle. If this timeout closes one, the next call opens a new stream.
+    // Long-lived streams are often idle. If this timeout closes one, the next call opens a new
+    // stream.
     inactivityTimeout: 10 * 60_000,
   }
   const init = {
     streamOptions,
     maxInboundStreams: 1024,
     maxOutboundStreams: 1024,
-    // These pings only measure the round trip, from which yamux sizes its windows. `Liveness` sends the heartbeats.
+    // These pings only measure the round-trip time, which yamux uses to size its windows.
+    // Heartbeats are sent by `Liveness`.
     keepAliveInterval: 5 * 60_000,
   }
   return limitedYamux(init, WINDOW_BYTES_MAX)
 }
 
-/** @param frameBytesMax the largest window of a stream, which is also the largest valid frame */
+/**
+ * Returns a yamux muxer factory that enforces `limits` on the peer and adds a send window to each
+ * connection.
+ *
+ * @param frameBytesMax the maximum window of a stream, which is also the maximum valid frame size
+ */
 export function limitedYamux(
   init: YamuxInit,
   frameBytesMax: number,
@@ -55,7 +71,7 @@ export function limitedYamux(
   return () => {
     const factory = create()
     const createStreamMuxer = factory.createStreamMuxer.bind(factory)
-    // Changes the objects that yamux created, because libp2p also reads their other properties.
+    // Modify yamux's objects in place, because libp2p also reads their other properties.
     return Object.assign(factory, {
       createStreamMuxer: (connection: MessageStream): YamuxMuxer => {
         const muxer = createStreamMuxer(connection)
@@ -70,7 +86,10 @@ export function limitedYamux(
   }
 }
 
-/** Bytes are encrypted at once, unless the connection is blocked. Only then are they copied, so that streams may reuse their buffers. */
+/**
+ * Copies outgoing data while the connection is blocked, so that streams can reuse their buffers. At
+ * other times no copy is needed, because the data is encrypted immediately.
+ */
 function copyWhileBlocked(connection: MessageStream): void {
   const send = connection.send.bind(connection)
   connection.send = (data) =>
@@ -81,17 +100,20 @@ function copyWhileBlocked(connection: MessageStream): void {
     )
 }
 
-/** Connections whose frames wait, in the order in which they resume. */
+/** Paused connections with unprocessed frames, in the order in which they will resume. */
 const paused: Inbox[] = []
 
-/** One connection resumes in each turn of the event loop. So a turn stays short, however many connections wait. */
+/**
+ * Resumes one paused connection per turn of the event loop, which keeps each turn short no matter
+ * how many are waiting.
+ */
 function resumeNext(): void {
   const inbox = paused.shift()
   if (paused.length > 0) setImmediate(resumeNext)
   inbox?.resume()
 }
 
-/** Hands the data of one connection to its muxer, a limited number of frames at a time. */
+/** Feeds one connection's incoming data to its muxer, a limited number of frames at a time. */
 class Inbox {
   readonly #connection: MessageStream
   readonly #muxer: YamuxMuxer
@@ -100,7 +122,7 @@ class Inbox {
   readonly #limits: YamuxLimits
   #waiting = new Uint8ArrayList()
   #isPaused = false
-  /** Frames handled since the last pause. */
+  /** Number of frames processed since the last pause. */
   #handled = 0
   #unread = 0
 
@@ -117,7 +139,11 @@ class Inbox {
     this.#limits = limits
   }
 
-  /** @throws DpsError if the peer breaks a limit. The muxer then ends the connection. */
+  /**
+   * Buffers incoming data and processes it, unless the connection is paused.
+   *
+   * @throws DpsError if the peer exceeds a limit. The muxer then closes the connection.
+   */
   receive(data: Uint8Array | Uint8ArrayList): void {
     this.#waiting.append(data)
     if (!this.#isPaused) this.#work()
@@ -126,7 +152,7 @@ class Inbox {
   resume(): void {
     this.#isPaused = false
     this.#handled = 0
-    // The streams ended with the connection, so nobody would get the data.
+    // The streams were closed with the connection, so there is no one to deliver the data to.
     if (this.#connection.status !== 'open') return
     try {
       this.#work()
@@ -157,20 +183,22 @@ class Inbox {
     this.#isPaused = true
     paused.push(this)
     if (paused.length === 1) setImmediate(resumeNext)
-    // Runs after this event, because a stream can't be paused while it is being resumed.
+    // Defer the pause until after this event, because a stream can't be paused while it is being
+    // resumed.
     queueMicrotask(() => {
       if (this.#connection.status === 'open') this.#connection.pause()
     })
   }
 }
 
-/** The first window of a stream in every program that speaks yamux. */
+/** The initial stream window size defined by the yamux specification. */
 const STANDARD_WINDOW_BYTES = 256 * 1024
 
 /**
- * Limits a new stream to the standard initial window of yamux. Use it for peers that run another program. Our yamux
- * assumes that the peer's initial window is as large as ours, but other programs close the connection when more than
- * the standard window arrives. https://github.com/hashicorp/yamux/blob/master/spec.md
+ * Limits a new stream to the standard initial yamux window. Use this for peers that run other
+ * software. Our yamux assumes that the peer's initial window is as large as ours, but other
+ * implementations close the connection if they receive more than the standard window.
+ * https://github.com/hashicorp/yamux/blob/master/spec.md
  *
  * @returns the same stream
  */

@@ -1,6 +1,7 @@
 /**
- * Both sides of libp2p's AutoNAT: a node asks a peer to connect to it, and so learns whether its
- * router lets others in. See docs/decisions/0059-cloud-nodes-find-their-public-address.md.
+ * The client and server of libp2p's AutoNAT protocol, in which a node asks a peer to dial it back
+ * to learn whether it is reachable through its router. See
+ * docs/decisions/0059-cloud-nodes-find-their-public-address.md.
  */
 import type { Connection, Stream } from '@libp2p/interface'
 import { lpStream } from '@libp2p/utils'
@@ -24,17 +25,20 @@ import { publicIpOf, tcpPortOf } from './ip.js'
 
 export const AUTONAT_PROTOCOL = '/libp2p/autonat/1.0.0'
 
-/** A router drops the packets of strangers, so only this timeout tells that a port is closed. */
+/**
+ * Timeout for dialling back. Routers silently drop unsolicited packets, so a timeout is the only
+ * sign that a port is closed.
+ */
 const DIAL_TIMEOUT_MS = 5000
 const REQUEST_TIMEOUT_MS = 15_000
-/** Ports that are tried for one request. */
+/** Maximum number of ports tried for one request. */
 const PORTS_MAX = 3
-/** Requests that a node works on at the same time. It refuses further ones. */
+/** Maximum number of requests that a node handles concurrently. Additional requests are refused. */
 const RUNNING_MAX = 4
-/** Requests from one IP address. */
+/** Rate limit for requests from one IP address. */
 const RATE = { perSecond: 0.2, burst: 6 }
 
-/** Asks the peer of the connection to dial this node. */
+/** Asks the peer on this connection to dial this node back, and returns the outcome. */
 export async function askForDial(
   libp2p: DpsLibp2p,
   connection: Connection,
@@ -60,15 +64,15 @@ export async function askForDial(
 
 export interface AutoNatServerComponents {
   libp2p: DpsLibp2p
-  /** Whether this node may connect to the peer. */
+  /** Checks whether this node is allowed to connect to the peer. */
   mayDial(peerId: string): boolean
   clock: Clock
   stopping: AbortSignal
 }
 
 /**
- * Dials peers that ask for it. Takes only the ports from a request, and dials the public address
- * from which the request came. So nobody can direct this node at a third machine.
+ * Dials peers back on request. It takes only the ports from a request and dials the public address
+ * that the request came from, so an attacker can't direct this node at a third party.
  */
 export class AutoNatServer {
   readonly #parts: AutoNatServerComponents
@@ -80,7 +84,7 @@ export class AutoNatServer {
     this.#limiter = new InboundLimiter(parts.clock, RATE)
   }
 
-  /** Registers the protocol. */
+  /** Starts serving the AutoNAT protocol. */
   async serve(): Promise<void> {
     const limits = { maxInboundStreams: 2, maxOutboundStreams: 2 }
     await this.#parts.libp2p.handle(AUTONAT_PROTOCOL, (...args) => this.#answer(...args), limits)
@@ -112,7 +116,8 @@ export class AutoNatServer {
     const ports = [...new Set(addrs.map(tcpPortOf).filter(Boolean))].slice(0, PORTS_MAX)
     const refused = { status: DIAL_STATUS.refused }
     if (ip === undefined || ports.length === 0 || !mayDial(peerId)) return refused
-    // A dial within this machine or this home says nothing about the internet.
+    // A dial within the same machine or home network does not show whether the peer is reachable
+    // from the internet.
     if (libp2p.getMultiaddrs().some((own) => publicIpOf(own) === ip)) return refused
     if (this.#running >= RUNNING_MAX || !this.#limiter.admit(ip)) return refused
 
@@ -120,7 +125,8 @@ export class AutoNatServer {
     const targets = ports.map((port) => multiaddr(`/${family}/${ip}/tcp/${port}`))
     const { signal, done } = boundedSignal(DIAL_TIMEOUT_MS, stop)
     this.#running++
-    // A guest has another peer id, so no other part of the two nodes begins to use its connection.
+    // Dial as a guest with a different peer id, so that no other part of either node starts using
+    // the connection.
     const dials = targets.map(async (addr) => {
       const guest = await Guest.connect(`${addr}/p2p/${peerId}`, { signal })
       await guest.close()

@@ -1,6 +1,6 @@
 /**
- * Encodes and decodes the messages of AutoNAT and of hole punching, see
- * `protos/dps/network/v1/nat.proto`. The decoders throw INVALID_ARGUMENT on malformed bytes.
+ * Encodes and decodes AutoNAT and hole punching messages. See `protos/dps/network/v1/nat.proto`.
+ * The decoders throw INVALID_ARGUMENT on malformed input.
  */
 import type { PeerId } from '@libp2p/interface'
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
@@ -8,7 +8,7 @@ import type { Uint8ArrayList } from 'uint8arraylist'
 import { DpsError, decodeMessage } from '../../base/index.js'
 import { AutoNatMessage, HolePunchMessage } from '../../wire/network/nat.js'
 
-/** Options for `lpStream`. */
+/** The `lpStream` options that limit the size of these messages. */
 export const MESSAGE_LIMIT = { maxDataLength: 4096 }
 
 export const DIAL_STATUS = { ok: 0, failed: 100, refused: 101 } as const
@@ -23,6 +23,7 @@ export interface DialResult {
   addr?: Multiaddr
 }
 
+/** Encodes an AutoNAT request that asks a peer to dial this node at the given addresses. */
 export function encodeDialRequest(peerId: PeerId, addrs: readonly Multiaddr[]): Uint8Array {
   const peer = {
     id: peerId.toMultihash().bytes as Uint8Array<ArrayBuffer>,
@@ -31,18 +32,23 @@ export function encodeDialRequest(peerId: PeerId, addrs: readonly Multiaddr[]): 
   return AutoNatMessage.encode({ type: AUTONAT_TYPE.request, dial: { peer } })
 }
 
-/** Returns the addresses of the sender. Its peer id is ignored, because the connection proves it. */
+/**
+ * Decodes an AutoNAT request and returns the sender's addresses. The peer id in the message is
+ * ignored, because the connection already authenticates the sender.
+ */
 export function decodeDialRequest(bytes: Bytes): Multiaddr[] {
   return decodeMessage('NAT traversal message', () =>
     (AutoNatMessage.decode(bytes).dial?.peer?.addrs ?? []).map(addrOf),
   )
 }
 
+/** Encodes an AutoNAT response with the outcome of the dial and the address that was tried. */
 export function encodeDialResult({ status, addr }: DialResult): Uint8Array {
   const response = { status, ...(addr && { addr: bytesOf(addr) }) }
   return AutoNatMessage.encode({ type: AUTONAT_TYPE.response, response })
 }
 
+/** Decodes an AutoNAT response. A missing status is treated as a refusal. */
 export function decodeDialResult(bytes: Bytes): DialResult {
   return decodeMessage('NAT traversal message', () => {
     const { status = DIAL_STATUS.refused, addr } = AutoNatMessage.decode(bytes).response ?? {}
@@ -50,11 +56,15 @@ export function decodeDialResult(bytes: Bytes): DialResult {
   })
 }
 
+/** Encodes a hole punching (DCUtR) message with one of the types in {@link PUNCH_TYPE}. */
 export function encodePunch(type: number, addrs: readonly Multiaddr[] = []): Uint8Array {
   return HolePunchMessage.encode({ type, addrs: addrs.map(bytesOf) })
 }
 
-/** Returns the addresses in a message, which must have this type. */
+/**
+ * Decodes a hole punching message and returns its addresses. Throws if the message is not of the
+ * given type.
+ */
 export function decodePunch(type: number, bytes: Bytes): Multiaddr[] {
   const message = decodeMessage('NAT traversal message', () => HolePunchMessage.decode(bytes))
   if (message.type !== type) throw new DpsError('INVALID_ARGUMENT', 'unexpected message')

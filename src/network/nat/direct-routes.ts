@@ -1,6 +1,6 @@
 /**
- * Replaces each relayed connection by a direct one as soon as possible. Both members run this code
- * for the connection, until it is closed.
+ * Replaces each relayed connection with a direct one as soon as possible. The members at both ends
+ * run this code until the relayed connection is closed.
  */
 import type { Connection } from '@libp2p/interface'
 import { childController, DpsError, delay } from '../../base/index.js'
@@ -12,9 +12,9 @@ import { dial } from '../host/reach.js'
 import { hangUp, isDataStream, type ReservedConnections } from '../host/reserved.js'
 import { type HolePuncher, PUNCH_PROTOCOL } from './hole-punch.js'
 
-/** Time between two looks at a relayed connection. */
+/** Interval between checks of a relayed connection. */
 const LOOK_MS = 250
-/** The pause after a failed attempt doubles from the first value to the second. */
+/** Initial delay after a failed attempt. It doubles with each failure, up to `RETRY_MAX_MS`. */
 const RETRY_MIN_MS = 1000
 const RETRY_MAX_MS = 5 * 60_000
 
@@ -29,6 +29,10 @@ export interface DirectRoutesComponents {
   log: Log
 }
 
+/**
+ * Upgrades relayed connections between members to direct ones by hole punching or redialling, and
+ * then closes the relayed connections.
+ */
 export class DirectRoutes {
   readonly #parts: DirectRoutesComponents
   readonly #puncher: HolePuncher
@@ -38,12 +42,12 @@ export class DirectRoutes {
     this.#puncher = parts.puncher
   }
 
-  /** Registers the protocol, and watches new connections from now on. */
+  /** Starts serving the hole punching protocol and watching for new relayed connections. */
   async serve(): Promise<void> {
     const { libp2p, background, stopping, members } = this.#parts
     libp2p.addEventListener('peer:identify', ({ detail }) => this.#puncher.identified(detail))
     libp2p.addEventListener('connection:open', ({ detail }) => {
-      // A device listens nowhere, and looks for a better route by itself.
+      // Skip devices, which don't listen for connections and search for a better route themselves.
       const isMember = members.isMember(detail.remotePeer.toString())
       if (!detail.direct && isMember) background.run(this.#replace(detail))
     })
@@ -64,7 +68,8 @@ export class DirectRoutes {
     let nextAttemptMs = 0
     try {
       while (relayed.status === 'open') {
-        // Also before the first attempt: by then the peer has shown whether the connection is for Raft.
+        // Wait before the first attempt too, so that the peer has time to show whether the
+        // connection is for Raft.
         await delay(LOOK_MS, { signal })
         if (this.#hasReplacement(relayed)) {
           await this.#retire(relayed)
@@ -83,17 +88,23 @@ export class DirectRoutes {
 
   async #attempt(relayed: Connection, signal: AbortSignal): Promise<void> {
     const { libp2p, dialTimeoutMs: timeoutMs } = this.#parts
-    // The protocol says which of the two members begins.
+    // The protocol specifies that the member with the inbound connection initiates.
     if (relayed.direction === 'inbound') {
       if (await this.#adopt(relayed, this.#puncher.begin(relayed, signal))) return
     }
-    // The peer may have been slow or cut off only for a moment, or it has a new address.
+    // Try a normal dial, because the peer may have been only briefly slow or offline, or may have a
+    // new address.
     const { remotePeer } = relayed
     const options = { signal, timeoutMs, force: true }
     await this.#adopt(relayed, dial(libp2p, remotePeer, remotePeer.toString(), options))
   }
 
-  /** Gives a new direct connection the purpose of the relayed one that it replaces. @returns false if there is none */
+  /**
+   * Waits for a new direct connection, and reserves it if the relayed connection that it replaces
+   * is reserved.
+   *
+   * @returns false if the direct connection could not be established
+   */
   async #adopt(existing: Connection, connecting: Promise<Connection>): Promise<boolean> {
     const { reserved, log } = this.#parts
     const peer = existing.remotePeer.toString()
@@ -108,7 +119,10 @@ export class DirectRoutes {
     }
   }
 
-  /** Older direct connections don't count. They may be dead, and so be the reason for the relay. */
+  /**
+   * Checks whether a direct connection of the same kind can replace the relayed one. Older direct
+   * connections don't count, because they may be dead, which could be why the relay was needed.
+   */
   #hasReplacement(relayed: Connection): boolean {
     const { libp2p, reserved } = this.#parts
     return libp2p
@@ -119,8 +133,8 @@ export class DirectRoutes {
   }
 
   /**
-   * Closes the connection unless calls still use it. Raft's connection is closed at once, because
-   * Raft repeats lost messages.
+   * Closes a relayed connection, or asks its streams to move if calls are still using it. Raft's
+   * connection is closed immediately, because Raft resends lost messages.
    */
   async #retire(relayed: Connection): Promise<void> {
     // A stream has no protocol while it is being opened.

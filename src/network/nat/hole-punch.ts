@@ -1,10 +1,11 @@
 /**
- * Hole punching: two members behind routers dial each other at the same time. Each router takes the
- * other member's first packet for an answer and lets it in. The members agree on the time and the
- * ports over a connection that they have already, with libp2p's protocol DCUtR.
+ * TCP hole punching, in which two members behind NAT routers dial each other simultaneously. Each
+ * router treats the other member's first packet as a response and lets it in. The members agree on
+ * the timing and ports over an existing connection, using libp2p's DCUtR protocol.
  *
- * Node.js 20 can't dial from the port on which it listens. So each attempt uses a new port, and
- * works only if both routers keep its number. See docs/decisions/0058-direct-connections-between-homes.md.
+ * Node.js 20 can't dial from a port that it is listening on. Each attempt therefore uses a new
+ * port, and succeeds only if both routers preserve the port number. See
+ * docs/decisions/0058-direct-connections-between-homes.md.
  */
 import { once } from 'node:events'
 import { type AddressInfo, createServer, isIPv4 } from 'node:net'
@@ -19,20 +20,24 @@ import { publicIpOf, tcpPortOf } from './ip.js'
 
 export const PUNCH_PROTOCOL = '/libp2p/dcutr'
 
-/** Time for one attempt. TCP sends its first packet three times meanwhile. */
+/** Timeout for one attempt, which gives TCP time to send its SYN three times. */
 const ATTEMPT_TIMEOUT_MS = 6000
 
 const punched = new WeakSet<Connection>()
 
-/** Whether this node has dialled the peer at an address that can be dialled again. */
+/**
+ * Checks whether this node opened the connection with a normal direct dial, so that its address can
+ * be dialled again.
+ */
 export function isDialled(connection: Connection): boolean {
   return connection.direct && connection.direction === 'outbound' && !punched.has(connection)
 }
 
+/** Establishes direct connections between cluster members that are both behind NAT routers. */
 export class HolePuncher {
   readonly #libp2p: () => DpsLibp2p
   readonly #isMember: (peerId: string) => boolean
-  /** The public address of this node, as the peer of each connection sees it. */
+  /** This node's public IP address, as observed by the peer of each connection. */
   readonly #seenAs = new WeakMap<Connection, string>()
 
   constructor(libp2p: () => DpsLibp2p, isMember: (peerId: string) => boolean) {
@@ -40,12 +45,16 @@ export class HolePuncher {
     this.#isMember = isMember
   }
 
+  /**
+   * Records the public IPv4 address that a directly connected peer observed for this node during
+   * identify.
+   */
   identified({ connection, observedAddr }: IdentifyResult): void {
     const ip = connection.direct && observedAddr ? publicIpOf(observedAddr) : undefined
     if (ip !== undefined && isIPv4(ip)) this.#seenAs.set(connection, ip)
   }
 
-  /** Returns an open connection to the peer that was made by hole punching. */
+  /** Returns an open hole-punched connection to the peer, if there is one. */
   punchedTo(peerId: string): Connection | undefined {
     return this.#libp2p()
       .getConnections()
@@ -55,7 +64,10 @@ export class HolePuncher {
       )
   }
 
-  /** Makes one attempt to get a new direct connection to the peer of `existing`. */
+  /**
+   * Initiates one hole punching attempt with the peer of `existing`, and returns the new direct
+   * connection.
+   */
   async begin(existing: Connection, stop: AbortSignal): Promise<Connection> {
     const own = await this.#newAddress()
     const stream = await existing.newStream(PUNCH_PROTOCOL, { signal: stop })
@@ -72,7 +84,10 @@ export class HolePuncher {
     })
   }
 
-  /** Takes part in an attempt that the peer has begun. */
+  /**
+   * Responds to a hole punching attempt that the peer initiated, and returns the new direct
+   * connection.
+   */
   answer(stream: Stream, existing: Connection, stop: AbortSignal): Promise<Connection> {
     return this.#attempt(stream, stop, async (signal) => {
       if (!this.#isMember(existing.remotePeer.toString())) {
@@ -87,7 +102,7 @@ export class HolePuncher {
     })
   }
 
-  /** Runs `work` with a deadline, and ends the stream afterwards. */
+  /** Runs `work` with a timeout, then closes the stream, or aborts it on failure. */
   async #attempt(
     stream: Stream,
     stop: AbortSignal,
@@ -106,7 +121,12 @@ export class HolePuncher {
     }
   }
 
-  /** @param options.initiator both members dial, so one of them must play the server in the handshake */
+  /**
+   * Dials the peer's public address from the local port that was announced to it.
+   *
+   * @param options.initiator whether this side acts as the client. Both members dial, so one of
+   *   them must act as the server in the handshake
+   */
   async #dial(
     existing: Connection,
     own: Multiaddr,
@@ -126,7 +146,7 @@ export class HolePuncher {
     return connection
   }
 
-  /** Returns this node's public address with a free port. */
+  /** Returns a multiaddr made of this node's public IP address and a free local port. */
   async #newAddress(): Promise<Multiaddr> {
     const ip = this.#libp2p()
       .getConnections()

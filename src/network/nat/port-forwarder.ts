@@ -1,18 +1,30 @@
-/** Keeps the ports of this node forwarded by the home router, with UPnP. */
+/** Uses UPnP to keep this node's ports forwarded on the home router. */
 import { isPrivateIp } from '@libp2p/utils'
 import type { Multiaddr } from '@multiformats/multiaddr'
 import { DpsError, PacedWorker, systemTime, toDpsError } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import { type PortMapping, UpnpRouter } from './upnp.js'
 
-/** The router forgets a port after this time, for example if the node has crashed. */
+/**
+ * Lease duration of a port mapping. The router removes the mapping after this time if it is not
+ * renewed, for example because the node has crashed.
+ */
 const LEASE_SECONDS = 3600
-/** Also the longest time until the node notices a restart of the router or a new public address. */
+/**
+ * Interval at which port mappings are renewed. It also bounds the time needed to notice a router
+ * restart or a new public address.
+ */
 const RENEW_MS = 5 * 60_000
 const RETRY_MIN_MS = 5000
-/** Ports that are tried if the router forwards the usual one to another machine. */
+/**
+ * Maximum number of external ports to try if the router already forwards the preferred port to
+ * another machine.
+ */
 const PORTS_MAX = 10
-/** A router that doesn't answer must not delay the end of the node for long. */
+/**
+ * Timeout for removing the port mappings, so that an unresponsive router does not delay shutdown
+ * for long.
+ */
 const STOP_TIMEOUT_MS = 3000
 
 export interface PortForwarderComponents {
@@ -24,12 +36,16 @@ export interface PortForwarderComponents {
 
 type Listener = Omit<PortMapping, 'externalPort'> & { ip: string }
 
+/**
+ * Creates and periodically renews UPnP port mappings for this node's listeners on private IPv4
+ * addresses.
+ */
 export class PortForwarder {
-  /** The ports that the router forwards, or the reason why it forwards none. */
+  /** A status text that lists the forwarded ports, or explains why none are forwarded. */
   summary = 'searching with UPnP'
   readonly #parts: PortForwarderComponents
   readonly #worker: PacedWorker
-  /** The forwarded ports, by protocol and internal port. */
+  /** The active port mappings, keyed by protocol and internal port. */
   readonly #mappings = new Map<string, PortMapping>()
   #router: UpnpRouter | undefined
   #addrs: string[] = []
@@ -48,11 +64,12 @@ export class PortForwarder {
     })
   }
 
+  /** Starts searching for a router and forwarding ports in the background. */
   start(): void {
     this.#worker.start()
   }
 
-  /** Also asks the router to close the ports. */
+  /** Stops renewing the port mappings and asks the router to remove them. */
   async stop(): Promise<void> {
     await this.#worker.stop()
     const signal = AbortSignal.timeout(STOP_TIMEOUT_MS)
@@ -61,7 +78,7 @@ export class PortForwarder {
     await Promise.allSettled(mappings.map((mapping) => this.#router?.remove(mapping, signal)))
   }
 
-  /** The forwarded public addresses, without the peer id. */
+  /** Returns the public multiaddrs that are forwarded to this node, without the peer id. */
   addrs(): string[] {
     return this.#addrs
   }
@@ -89,7 +106,12 @@ export class PortForwarder {
     return RENEW_MS
   }
 
-  /** @returns the public port */
+  /**
+   * Creates or renews the port mapping for one listener, trying higher external ports if the
+   * preferred one is taken.
+   *
+   * @returns the external port
+   */
   async #forward(
     router: UpnpRouter,
     { protocol, internalPort }: Listener,
@@ -116,7 +138,10 @@ export class PortForwarder {
   }
 }
 
-/** Returns nothing for public and loopback addresses, and for IPv6: no router translates them. */
+/**
+ * Converts a listen address to a listener that needs port forwarding. Returns an empty array for
+ * public, loopback and IPv6 addresses, because routers don't translate them.
+ */
 function privateListenerOf(addr: Multiaddr): Listener[] {
   const [host, port] = addr.getComponents()
   const ip = host?.value ?? ''

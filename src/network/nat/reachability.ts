@@ -1,4 +1,7 @@
-/** Makes a node reachable from the internet if its router allows it, and finds out whether it is. */
+/**
+ * Makes a node reachable from the internet if its router allows that, and checks whether it is
+ * reachable.
+ */
 import type { Connection, IdentifyResult } from '@libp2p/interface'
 import { multiaddr } from '@multiformats/multiaddr'
 import { PacedWorker, systemTime } from '../../base/index.js'
@@ -11,16 +14,20 @@ import { DIAL_STATUS } from './codec.js'
 import { publicIpOf } from './ip.js'
 import { PortForwarder } from './port-forwarder.js'
 
-/** Peers that are asked in one check. One success is enough. */
+/** Maximum number of peers asked to dial back in one check. One success is enough. */
 const HELPERS_MAX = 3
-/** Time until the next check. After each check without success it doubles, up to the maximum. */
+/**
+ * Initial interval between checks. It doubles after each unsuccessful check, up to `CHECK_MAX_MS`.
+ */
 const CHECK_MIN_MS = 5000
 const CHECK_MAX_MS = 10 * 60_000
 
 export interface ReachabilityStatus {
-  /** Whether a peer on the internet could connect to this node. Absent if none has tried. */
+  /**
+   * Whether a peer on the internet was able to connect to this node. Absent if no peer has tried.
+   */
   reachable?: boolean
-  /** The peer and the address of the last test, or the reason why there was none. */
+  /** Describes the peer and address of the last test, or explains why no test was run. */
   detail: string
   /** The result of asking the router to forward ports. Empty if the node doesn't use UPnP. */
   router: string
@@ -36,14 +43,18 @@ type Finding = Omit<ReachabilityStatus, 'router'>
 
 const UNKNOWN: Finding = { detail: 'no peer on the internet has tried to connect over TCP' }
 
+/**
+ * Periodically tests with AutoNAT whether this node is reachable from the internet, and advertises
+ * the public addresses that it discovers.
+ */
 export class Reachability {
   readonly #parts: ReachabilityComponents
   readonly #forwarder: PortForwarder | undefined
   readonly #worker: PacedWorker
-  /** Direct connections to peers on the internet that speak AutoNAT. */
+  /** Direct connections to peers on the internet that support AutoNAT. */
   readonly #helpers = new WeakSet<Connection>()
   #finding = UNKNOWN
-  /** The address at which a member has reached this node. */
+  /** The public address at which a cluster member has successfully reached this node. */
   #confirmed: string | undefined
   #waitMs = CHECK_MIN_MS
 
@@ -62,20 +73,23 @@ export class Reachability {
     libp2p.addEventListener('peer:identify', ({ detail }) => this.#identified(detail))
   }
 
+  /** Starts the periodic reachability checks and, if UPnP is enabled, port forwarding. */
   start(): void {
     this.#worker.start()
     this.#forwarder?.start()
   }
 
+  /** Stops the reachability checks and removes any UPnP port mappings. */
   async stop(): Promise<void> {
     await Promise.all([this.#worker.stop(), this.#forwarder?.stop()])
   }
 
-  /** The public addresses that were found, without the peer id. */
+  /** Returns the public multiaddrs discovered for this node, without the peer id. */
   addrs(): string[] {
     return [...(this.#forwarder?.addrs() ?? []), ...(this.#confirmed ? [this.#confirmed] : [])]
   }
 
+  /** Returns the result of the latest reachability check and the state of port forwarding. */
   status(): ReachabilityStatus {
     return { ...this.#finding, router: this.#forwarder?.summary ?? '' }
   }
@@ -111,7 +125,7 @@ export class Reachability {
       if (reachable !== before.reachable) {
         log.info(`this node is ${reachable ? '' : 'not '}reachable: ${this.#finding.detail}`)
       }
-      // A stranger could name the address of somebody else.
+      // Only trust members, because an unknown peer could report someone else's address.
       const isConfirmed = reachable && addr !== undefined && members.isMember(peerId)
       this.#confirmed = isConfirmed ? withoutPeer(addr) : undefined
       await this.#announce()
@@ -125,7 +139,10 @@ export class Reachability {
     return waitMs
   }
 
-  /** Asks members, or strangers if no member on the internet is connected. */
+  /**
+   * Asks peers on the internet to dial this node back. Non-members are asked only if no member on
+   * the internet is connected.
+   */
   async #askHelpers(signal: AbortSignal) {
     const { libp2p, members } = this.#parts
     const usable = libp2p.getConnections().filter((connection) => this.#helpers.has(connection))
@@ -142,7 +159,10 @@ export class Reachability {
     return outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? [outcome.value] : []))
   }
 
-  /** Stores this node's addresses. If they have changed, libp2p tells the connected peers. */
+  /**
+   * Saves this node's addresses in the peer store. If they have changed, libp2p notifies the
+   * connected peers.
+   */
   async #announce(): Promise<void> {
     const { libp2p } = this.#parts
     const multiaddrs = libp2p.getMultiaddrs().map((addr) => multiaddr(withoutPeer(addr)))

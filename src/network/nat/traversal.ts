@@ -1,4 +1,6 @@
-/** Puts together the parts that a host needs behind a router, or for peers behind one. */
+/**
+ * Assembles the NAT traversal components that a host needs if it or its peers are behind a router.
+ */
 import type { Clock } from '../../base/index.js'
 import type { HostInit, HostMembers } from '../host/init.js'
 import { AutoNatServer } from './autonat.js'
@@ -12,9 +14,10 @@ export interface TraversalComponents extends DirectRoutesComponents {
 }
 
 /**
- * Registers the protocols, which every node serves. They do nothing until a peer uses them or a
- * connection is relayed.
- * @returns the part that checks this node, not started yet. Only with `init.reachability`
+ * Registers the NAT traversal protocols, which every node serves. They are idle until a peer uses
+ * them or a connection is relayed.
+ * @returns the reachability checker, not yet started, or undefined if `init.reachability` is not
+ *   set
  */
 export async function serveTraversal(
   parts: TraversalComponents,

@@ -1,6 +1,7 @@
 /**
- * A client for the port forwarding of home routers: UPnP Internet Gateway Device, versions 1 and 2.
- * Any machine of the local network can answer a search, so all answers are limited in size and time.
+ * A port forwarding client for home routers that implement UPnP Internet Gateway Device version 1
+ * or 2. Any machine on the local network can respond to a search, so all responses are subject to
+ * size and time limits.
  */
 import { createSocket } from 'node:dgram'
 import { on, once } from 'node:events'
@@ -15,7 +16,7 @@ const SEARCH_TIMEOUT_MS = 3000
 const REQUEST_TIMEOUT_MS = 5000
 const ANSWER_BYTES_MAX = 256 * 1024
 const FORWARDING_SERVICE = /^urn:schemas-upnp-org:service:WAN(IP|PPP)Connection:[12]$/
-/** Error codes of UPnP. */
+/** UPnP error codes. */
 const PORT_IS_TAKEN = '718'
 const ONLY_PERMANENT_LEASES = '725'
 
@@ -25,8 +26,11 @@ export interface PortMapping {
   internalPort: number
 }
 
+/**
+ * A client for the port forwarding service of one UPnP router. Use {@link find} to discover one.
+ */
 export class UpnpRouter {
-  /** The address of this machine in the router's network. */
+  /** This machine's IP address on the router's network. */
   readonly localIp: string
   readonly #service: string
   readonly #controlUrl: URL
@@ -38,8 +42,9 @@ export class UpnpRouter {
   }
 
   /**
-   * Searches the networks of these addresses of this machine, and returns the first router that answers.
-   * @throws DpsError UNAVAILABLE if there is none
+   * Searches for a UPnP router on the networks of the given local IP addresses, and returns the
+   * first one that responds.
+   * @throws DpsError UNAVAILABLE if no router is found
    */
   static async find(localIps: readonly string[], stop: AbortSignal): Promise<UpnpRouter> {
     const search = childController(stop)
@@ -63,7 +68,7 @@ export class UpnpRouter {
         const url = new URL(path, location)
         return url.hostname === location.hostname ? [new UpnpRouter(localIp, type, url)] : []
       })
-      // A router may describe several connections to the internet, of which only one is in use.
+      // A router may list several internet connections, only one of which is in use.
       for (const router of routers) {
         const ip = await router.publicIp(signal).catch(() => '')
         if (ip !== '' && ip !== '0.0.0.0') return router
@@ -73,16 +78,16 @@ export class UpnpRouter {
     throw new DpsError('UNAVAILABLE', `no router answers in the network of ${localIp}`)
   }
 
-  /** The router's address on its outer side. Empty if it has none. */
+  /** Returns the router's external IPv4 address, or an empty string if it has none. */
   async publicIp(signal: AbortSignal): Promise<string> {
     const ip = textOf('NewExternalIPAddress', await this.#call('GetExternalIPAddress', {}, signal))
     return isIPv4(ip) ? ip : ''
   }
 
   /**
-   * Forwards a port to this machine, or renews the lease.
-   * @returns false if the router forwards this port to another machine
-   * @throws DpsError FAILED_PRECONDITION if the router refuses for another reason
+   * Forwards a port to this machine, or renews the lease of an existing mapping.
+   * @returns false if the router already forwards this port to another machine
+   * @throws DpsError FAILED_PRECONDITION if the router refuses for any other reason
    */
   async add(mapping: PortMapping, leaseSeconds: number, signal: AbortSignal): Promise<boolean> {
     const values = {
@@ -102,6 +107,7 @@ export class UpnpRouter {
     throw new DpsError('FAILED_PRECONDITION', problem)
   }
 
+  /** Asks the router to delete a port mapping. An error response from the router is ignored. */
   async remove(mapping: PortMapping, signal: AbortSignal): Promise<void> {
     await this.#call('DeletePortMapping', keyOf(mapping), signal)
   }
@@ -130,7 +136,10 @@ function keyOf({ externalPort, protocol }: PortMapping) {
   return { NewRemoteHost: '', NewExternalPort: externalPort, NewProtocol: protocol }
 }
 
-/** Yields the address of each gateway's description, until the search times out with an error. */
+/**
+ * Searches for gateways with SSDP and yields the URL of each one's device description. The search
+ * ends by throwing when it times out.
+ */
 async function* searchGateways(localIp: string, stop: AbortSignal): AsyncGenerator<URL> {
   const socket = createSocket('udp4')
   const { signal, done } = boundedSignal(SEARCH_TIMEOUT_MS, stop)
@@ -150,7 +159,8 @@ async function* searchGateways(localIp: string, stop: AbortSignal): AsyncGenerat
     }
     for await (const [bytes, sender] of answers) {
       const location = /^location:\s*(http:\S+)/im.exec(String(bytes))?.[1] ?? ''
-      // Otherwise a forged answer could make this node send requests to any server.
+      // Only accept a URL on the sender's own host. Otherwise, a forged response could make this
+      // node send requests to any server.
       if (URL.canParse(location) && new URL(location).hostname === sender.address) {
         yield new URL(location)
       }
@@ -162,7 +172,7 @@ async function* searchGateways(localIp: string, stop: AbortSignal): AsyncGenerat
   }
 }
 
-/** Returns the parsed answer, also if its status is an error. */
+/** Sends an HTTP request and returns the parsed XML response, even if it has an error status. */
 async function fetchXml(
   url: URL,
   localAddress: string,
@@ -192,7 +202,7 @@ async function fetchXml(
   }
 }
 
-/** Returns all elements with this name, at any depth and with any prefix. */
+/** Returns all elements with the given name, at any depth and with any namespace prefix. */
 function elementsOf(name: string, xml: XmlTag | string | undefined): XmlTag[] {
   if (typeof xml !== 'object') return []
   if (xml.name.split(':').at(-1) === name) return [xml]

@@ -1,14 +1,13 @@
 import type { Stream } from '@libp2p/interface'
 import { DpsError } from '../../base/index.js'
 
-/** Bytes that may wait for a slow receiver. If more wait, the sender is paused. */
+/** Maximum number of bytes buffered for a slow receiver before the sender is paused. */
 const WAITING_BYTES_MAX = 256 * 1024
 
 /**
- * Sends everything that arrives on one of the streams to the other one, in both directions, until
- * one of them ends.
+ * Forwards data between two streams in both directions until one of them ends.
  *
- * @param isAllowed asked for each message. If it returns false, both streams are aborted
+ * @param isAllowed called for each message. If it returns false, both streams are aborted
  */
 export function joinStreams(a: Stream, b: Stream, isAllowed: () => boolean): void {
   forward(a, b, isAllowed)
@@ -19,8 +18,8 @@ function forward(from: Stream, to: Stream, isAllowed: () => boolean): void {
   const resume = () => {
     if (from.readStatus === 'paused' && to.writeBufferLength < WAITING_BYTES_MAX) from.resume()
   }
-  // A stream dispatches these events inside its send loop, which ignores data that is sent from
-  // there.
+  // Resume in a microtask, because a stream dispatches these events inside its send loop, which
+  // ignores data sent from there.
   const onDrained = () => queueMicrotask(resume)
   to.addEventListener('drain', onDrained)
   to.addEventListener('idle', onDrained)
@@ -30,7 +29,8 @@ function forward(from: Stream, to: Stream, isAllowed: () => boolean): void {
     to.send(data)
     if (to.writeBufferLength >= WAITING_BYTES_MAX && from.readStatus === 'readable') from.pause()
   })
-  // Unlike `remoteCloseWrite`, this event comes after the data that waits in a paused stream.
+  // Unlike `remoteCloseWrite`, this event fires only after the data buffered in a paused stream has
+  // been delivered.
   from.addEventListener('end', () => {
     if (from.status !== 'aborted' && from.status !== 'reset') to.close().catch(() => {})
   })

@@ -1,9 +1,10 @@
 /**
- * Members of a cluster pass on connections for each other, because two nodes behind home routers
- * can't connect directly. Speaks circuit relay v2 of libp2p, without reservations: whoever is
- * connected to this node can be reached through it, and only members and their devices may use it.
+ * Lets cluster members relay connections for each other, because two nodes behind home routers
+ * can't connect directly. This implements libp2p's circuit relay v2 without reservations: any
+ * member that is connected to this node can be reached through it, and only members and their
+ * devices may use the relay.
  *
- * What passes is encrypted between the two ends. The relay can't read it.
+ * Relayed traffic is encrypted end to end, so the relay can't read it.
  */
 import type { Connection, Libp2p, Stream, Upgrader } from '@libp2p/interface'
 import { lpStream } from '@libp2p/utils'
@@ -27,43 +28,55 @@ import {
 import { joinStreams } from './forward.js'
 import { RelayedConnection } from './relayed-connection.js'
 
-/** From a member to the relay. */
+/** The protocol with which a peer asks the relay for a connection. */
 const HOP_PROTOCOL = '/libp2p/circuit/relay/0.2.0/hop'
-/** From the relay to the other member. */
+/** The protocol with which the relay offers a connection to the target member. */
 const STOP_PROTOCOL = '/libp2p/circuit/relay/0.2.0/stop'
 
 const HANDSHAKE_TIMEOUT_MS = 10_000
 const MESSAGE = { maxDataLength: 4096 }
-/** Connections that one member may have through this node at the same time. */
+/** Maximum number of concurrent connections that one member may relay through this node. */
 const PER_MEMBER_MAX = 64
-/** The same for all devices together, so that they can't take the places of members. */
+/**
+ * Maximum number of concurrent relayed connections for all devices combined, so that devices can't
+ * crowd out members.
+ */
 const OF_DEVICES_MAX = 128
 const PER_DEVICE_MAX = 8
 const DEVICES = 'devices'
-/** Relays that are tried for one connection. */
+/** Maximum number of relays tried for one connection. */
 const RELAYS_MAX = 4
 
 export interface RelayComponents {
   isMember(peerId: string): boolean
-  /** Whether the peer has shown the token of a device to this node. */
+  /** Checks whether the peer has presented a device token to this node. */
   isDevice(peerId: string): boolean
   connections(): Connection[]
-  /** Whether the connection carries nothing but Raft's messages. */
+  /** Checks whether the connection is reserved for Raft messages. */
   isReserved(connection: Connection): boolean
   upgrader(): Upgrader
   log: Log
 }
 
+/**
+ * Relays connections for cluster members and their devices, and dials other members through such
+ * relays.
+ */
 export class MemberRelay {
   readonly #parts: RelayComponents
-  /** Number of connections that pass through this node, by the peer that opened them, and for all devices. */
+  /**
+   * Number of connections currently relayed through this node, keyed by the peer that opened them.
+   * One extra entry counts all devices.
+   */
   readonly #passing = new Map<string, number>()
 
   constructor(parts: RelayComponents) {
     this.#parts = parts
   }
 
-  /** Registers the protocols. */
+  /**
+   * Starts serving the relay protocols, both as a relay and as the target of relayed connections.
+   */
   async serve(node: Pick<Libp2p, 'handle'>): Promise<void> {
     const limit = (max: number) => ({ maxInboundStreams: max, maxOutboundStreams: max })
     await node.handle(HOP_PROTOCOL, (...args) => this.#onHop(...args), limit(PER_MEMBER_MAX))
@@ -71,16 +84,18 @@ export class MemberRelay {
     await node.handle(STOP_PROTOCOL, (...args) => this.#onStop(...args), stops)
   }
 
-  /** Whether a member is connected that could pass on a connection to this peer. */
+  /**
+   * Checks whether the peer is a member and another connected member could act as a relay to it.
+   */
   hasRelayFor(peerId: string): boolean {
     return this.#parts.isMember(peerId) && this.#relaysFor(peerId, false).length > 0
   }
 
   /**
-   * Connects to a member through another one.
-   * @param isReserved whether the connection is for Raft's messages. Then it also uses the connections of the relay that
-   * carry only those, so that bulk data doesn't delay them
-   * @throws DpsError UNAVAILABLE if no connected member has a connection to it
+   * Connects to a member by relaying through another member.
+   * @param isReserved whether the connection is for Raft messages. If so, it is relayed over
+   *   connections that are also reserved for Raft, so that bulk data does not delay it
+   * @throws DpsError UNAVAILABLE if no connected member has a connection to the peer
    */
   async dial(peerId: string, isReserved: boolean, signal: AbortSignal): Promise<Connection> {
     const errors: unknown[] = []
@@ -97,7 +112,7 @@ export class MemberRelay {
     })
   }
 
-  /** Handles a request to pass on a connection. */
+  /** Handles a request to relay a connection to a member. */
   async #onHop(stream: Stream, connection: Connection): Promise<void> {
     const source = connection.remotePeer.toString()
     let onward: Stream | undefined
@@ -141,13 +156,14 @@ export class MemberRelay {
     }
   }
 
-  /** Handles a connection that another member passes on to this node. */
+  /** Handles an incoming connection that another member relays to this node. */
   async #onStop(stream: Stream, connection: Connection): Promise<void> {
     const { signal, done } = boundedSignal(HANDSHAKE_TIMEOUT_MS)
     try {
       const messages = lpStream(stream, MESSAGE)
       const source = decodeStopConnect(await messages.read({ signal }))
-      // The relay has checked the source. One that is no member has the rights of a stranger until it shows a token.
+      // The relay has already checked the source. A source that is not a member has no more rights
+      // than an unknown peer until it presents a token.
       if (!this.#parts.isMember(connection.remotePeer.toString())) {
         await messages.write(encodeStopStatus(RELAY_STATUS.permissionDenied), { signal })
         return await stream.close({ signal })
@@ -162,7 +178,10 @@ export class MemberRelay {
     }
   }
 
-  /** Asks the target to accept the connection. */
+  /**
+   * Asks the target to accept a relayed connection. Returns the stream to forward data to, or
+   * undefined if the target refuses.
+   */
   async #askTarget(
     stream: Stream,
     source: string,
@@ -183,8 +202,8 @@ export class MemberRelay {
   }
 
   /**
-   * Returns a connection to each member that might be connected to this peer. Members that this node
-   * has dialled come first, because others can dial them too.
+   * Returns a connection to each member that could act as a relay to the peer. Members that this
+   * node dialled come first, because other nodes can dial them too.
    */
   #relaysFor(peerId: string, isReserved: boolean): Connection[] {
     const direct = this.#parts.connections().filter((connection) => connection.direct)
@@ -195,7 +214,10 @@ export class MemberRelay {
       .flatMap((relay) => this.#connectionTo(relay, isReserved) ?? [])
   }
 
-  /** Returns a direct connection to the member, if possible one of this kind. */
+  /**
+   * Returns a direct connection to the member, preferring one whose reserved state matches
+   * `isReserved`.
+   */
   #connectionTo(peerId: string, isReserved: boolean): Connection | undefined {
     const open = this.#parts.connections().filter(({ remotePeer, direct, status }) => {
       return direct && status === 'open' && remotePeer.toString() === peerId
@@ -204,7 +226,11 @@ export class MemberRelay {
   }
 }
 
-/** Connects to a member through this relay. @throws UNAVAILABLE if the relay refuses */
+/**
+ * Connects to a member through the given relay.
+ *
+ * @throws UNAVAILABLE if the relay refuses the connection
+ */
 export async function dialThrough(
   relay: Connection,
   peerId: string,

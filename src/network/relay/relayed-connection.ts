@@ -1,10 +1,13 @@
-/** A stream through a relay as the lowest layer of a libp2p connection, where others have a TCP socket. */
+/** Adapts a relayed stream to be the transport of a libp2p connection, in place of a TCP socket. */
 import type { AbortOptions, Stream } from '@libp2p/interface'
 import { AbstractMultiaddrConnection, type SendResult } from '@libp2p/utils'
 import type { Multiaddr } from '@multiformats/multiaddr'
 import type { Uint8ArrayList } from 'uint8arraylist'
 import { DpsError } from '../../base/index.js'
 
+/**
+ * A libp2p transport connection that sends and receives its bytes over a stream through a relay.
+ */
 export class RelayedConnection extends AbstractMultiaddrConnection {
   readonly #stream: Stream
 
@@ -21,22 +24,27 @@ export class RelayedConnection extends AbstractMultiaddrConnection {
     })
   }
 
+  /** Writes all of `data` to the relay stream, and reports whether the stream can accept more. */
   sendData(data: Uint8ArrayList): SendResult {
     return { sentBytes: data.byteLength, canSendMore: this.#stream.send(data) }
   }
 
+  /** Gracefully closes the write side of the relay stream. */
   async sendClose(options?: AbortOptions): Promise<void> {
     await this.#stream.close(options)
   }
 
+  /** Resets the connection by aborting the relay stream. */
   sendReset(): void {
     this.#stream.abort(new DpsError('CANCELLED', 'the relayed connection was ended'))
   }
 
+  /** Pauses reading from the relay stream, which applies backpressure to the peer. */
   sendPause(): void {
     if (this.#stream.readStatus === 'readable') this.#stream.pause()
   }
 
+  /** Resumes reading from the relay stream if it is paused. */
   sendResume(): void {
     if (this.#stream.readStatus === 'paused') this.#stream.resume()
   }

@@ -1,36 +1,47 @@
 /**
- * The members of a cluster. Voters elect the leader and confirm entries; learners only receive
- * them. Configurations change by one member at a time, so a majority before a change and a majority
- * after it always overlap (Ongaro's dissertation, section 4.1).
+ * The membership of a cluster. Voters elect the leader and count towards the commit quorum;
+ * learners only receive entries. The configuration changes by one member at a time, so any majority
+ * before a change overlaps any majority after it (Ongaro's dissertation, section 4.1).
  */
 import { DpsError } from '../../base/index.js'
 
-/** `<peer id>:<incarnation>`, see `nodeIdOf`. A node whose data was wiped joins with a new incarnation. */
+/**
+ * A member's Raft ID, in the form `<peer id>:<incarnation>` (see `nodeIdOf`). A node whose data was
+ * wiped rejoins with a new incarnation.
+ */
 export type NodeId = string
 
 export interface Configuration {
-  /** Sorted, without duplicates. */
+  /** The voting members, sorted and without duplicates. */
   readonly voters: readonly NodeId[]
-  /** Sorted, without duplicates, none of them a voter. */
+  /** The non-voting members, sorted and without duplicates. No ID is in both lists. */
   readonly learners: readonly NodeId[]
 }
 
 export interface ConfigurationChange {
-  /** `addVoter` promotes a learner; `addLearner` demotes a voter. */
+  /**
+   * The type of change. `addVoter` also promotes a learner, and `addLearner` also demotes a voter.
+   */
   kind: 'addVoter' | 'addLearner' | 'remove'
   id: NodeId
-  /** Data for the state machine, such as the name and addresses. The core doesn't read it. */
+  /**
+   * Opaque data for the state machine, such as the member's name and addresses. The core doesn't
+   * read it.
+   */
   context: Uint8Array
 }
 
-/** Sorts by UTF-16 code units: the same order on every machine. */
+/**
+ * Deduplicates IDs and sorts them by UTF-16 code units, so that the order is the same on every
+ * machine.
+ */
 function sorted(ids: Iterable<NodeId>): NodeId[] {
   return [...new Set(ids)].sort((a, b) => (a < b ? -1 : a > b ? 1 : 0))
 }
 
 /**
- * Creates a configuration from unsorted members.
- * @throws INVALID_ARGUMENT without a voter, or if a node is both voter and learner
+ * Creates a configuration from unsorted lists of voters and learners.
+ * @throws INVALID_ARGUMENT if there is no voter, or if a node is both a voter and a learner
  */
 export function configurationOf(
   voters: Iterable<NodeId>,
@@ -52,10 +63,11 @@ function isMember(configuration: Configuration, id: NodeId): boolean {
 }
 
 /**
- * Computes the configuration after a change. Pure: every node computes the same result.
+ * Returns the configuration that results from a change. The function is pure, so every node
+ * computes the same result.
  *
- * @returns the same object when nothing changes
- * @throws FAILED_PRECONDITION when the change would remove or demote the last voter
+ * @returns the same object if the change has no effect
+ * @throws FAILED_PRECONDITION if the change would remove or demote the last voter
  */
 export function changeConfiguration(
   configuration: Configuration,

@@ -1,21 +1,24 @@
 /**
- * Handles logs that contradict each other. Raft rules this out only while no member forgets what it
- * has acknowledged. See docs/decisions/0080-members-that-were-set-back.md.
+ * Handles logs that have diverged. Raft rules out divergence only as long as no member loses
+ * entries that it has acknowledged. See docs/decisions/0080-members-that-were-set-back.md.
  */
 import type { NodeId } from './configuration.js'
 import type { RaftState } from './node-state.js'
 import type { EntryId, Message } from './types.js'
 
-/** The context of the read round in which a leader proves that a majority follows it. */
+/**
+ * The ReadIndex context with which a leader proves to a conflicting member that a majority follows
+ * it.
+ */
 export const CONFLICT_CONTEXT = 'conflict'
 
 export type LeaderMessage = Message & { type: 'append' | 'heartbeat' | 'snapshot' }
 
 /**
- * Refuses the message if its sender contradicts an entry that this node must keep. This node then
- * follows that leader no longer, and answers each of its messages with the entry.
+ * Rejects a leader's message if it contradicts an entry that this node must keep. This node then
+ * stops following that leader, and replies to each of its messages with the conflicting entry.
  *
- * @returns whether the message was refused
+ * @returns whether the message was rejected
  */
 export function refuseConflict(state: RaftState, message: LeaderMessage): boolean {
   const { from, term } = message
@@ -27,8 +30,8 @@ export function refuseConflict(state: RaftState, message: LeaderMessage): boolea
     state.follow(term, undefined)
   }
   const { held } = state.conflict
-  // Both have committed their version, so what this node has lost belongs to another past. It must
-  // vote again, or its own side might never elect a leader.
+  // Both sides have committed their own version, so the entries that this node lost belong to a
+  // diverged branch. It must vote normally again, or its own side might never elect a leader.
   const commit = message.type === 'snapshot' ? message.snapshot.index : message.commit
   if (held.index <= Math.min(commit, state.log.committed)) state.healing = undefined
   state.send(from, { type: 'heartbeatReply', round: 0, held, conflict: true })
@@ -36,8 +39,8 @@ export function refuseConflict(state: RaftState, message: LeaderMessage): boolea
 }
 
 /**
- * The index of an entry that the leader has replaced although it must not: the entry is committed,
- * or this leader wrote it itself.
+ * Returns the index of an entry that the leader contradicts although it must never be replaced,
+ * because it is committed or this same leader wrote it. Returns undefined if there is none.
  */
 function contradictedIndex({ log }: RaftState, message: LeaderMessage): number | undefined {
   const mustStay = (index: number) => index <= log.committed || log.term(index) === message.term
@@ -52,7 +55,7 @@ function contradictedIndex({ log }: RaftState, message: LeaderMessage): number |
   return index !== undefined && mustStay(index) ? index : undefined
 }
 
-/** The entry of the leader's log that the message refers to. */
+/** Returns the ID of the entry in the leader's log that a message refers to. */
 export function namedEntry(message: LeaderMessage): EntryId | undefined {
   if (message.type === 'heartbeat') return message.held
   if (message.type === 'snapshot') {
@@ -61,14 +64,20 @@ export function namedEntry(message: LeaderMessage): EntryId | undefined {
   return { index: message.prevIndex, term: message.prevTerm, checksum: message.prevChecksum ?? 0 }
 }
 
-/** Steps aside if the refused leader has shown that a majority follows it. */
+/**
+ * Fences this node as diverged, once the leader that it rejected has proved that a majority follows
+ * it.
+ */
 export function onConflictDecided(state: RaftState, from: NodeId): void {
   if (state.conflict?.term !== state.term || state.conflict.leader !== from) return
   state.diverged = true
   state.follow(state.term, undefined)
 }
 
-/** Whether this candidate was refused as a leader, and no later leader has changed its log since. */
+/**
+ * Checks whether this node has rejected the candidate as a leader, and no later leader has changed
+ * the candidate's log since.
+ */
 export function isRefusedCandidate(state: RaftState, from: NodeId, lastTerm: number): boolean {
   return state.conflict?.leader === from && lastTerm <= state.conflict.term
 }

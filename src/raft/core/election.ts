@@ -1,4 +1,7 @@
-/** Campaigns and votes. Pre-vote and check-quorum are always enabled, and only work together. */
+/**
+ * Leader election: campaigns and votes. PreVote and CheckQuorum are always enabled, because they
+ * only work correctly together.
+ */
 import { assert } from '../../base/index.js'
 import type { NodeId } from './configuration.js'
 import { isRefusedCandidate } from './conflicts.js'
@@ -10,19 +13,20 @@ import type { Message } from './types.js'
 export type CampaignKind = 'preVote' | 'vote' | 'transfer'
 
 /**
- * Starts a campaign if this node may lead. A pre-vote only asks whether a majority would elect this
- * node in the next term; no node enters that term yet. A transfer skips the pre-vote, because the
- * leader itself asked for the election.
+ * Starts a campaign if this node is eligible to lead. A pre-vote only asks whether a majority would
+ * elect this node in the next term, and changes no node's term. A leadership transfer skips the
+ * pre-vote, because the leader itself requested the election.
  */
 export function campaign(state: RaftState, kind: CampaignKind): void {
   if (!state.promotable || state.role === 'leader') return
-  // While a committed configuration is not applied here, this node still counts by the old one: an
-  // old majority might elect it while a new majority elects another leader.
+  // Until a committed configuration change is applied here, this node still computes quorums from
+  // the old configuration. An old majority might elect it while a new majority elects another
+  // leader.
   if (state.log.hasUnappliedConfiguration) return
   if (kind === 'preVote') {
     state.become('preCandidate', undefined)
     requestVotes(state, true, false)
-    // A pre-vote promises nothing, so this node's own answer counts without a write to disk.
+    // A pre-vote promises nothing, so this node's own vote counts without being persisted.
     onVote(state, state.id, 'compared')
     return
   }
@@ -36,8 +40,8 @@ function requestVotes(state: RaftState, pre: boolean, transfer: boolean): void {
   const { last: lastIndex, lastTerm } = state.log
   const term = pre ? state.term + 1 : state.term
   const request = { type: 'vote', pre, lastIndex, lastTerm, transfer, ...commitOf(state) } as const
-  // A node that is about to become a voter can't elect yet, but its answer shows whether this
-  // node's log is complete.
+  // A node that is about to become a voter doesn't count towards the election quorum yet, but its
+  // reply shows whether this node's log is complete.
   const next = state.pendingConfiguration?.voters ?? []
   for (const id of new Set([...state.tracker.configuration.voters, ...next])) {
     if (id === state.id) continue
@@ -45,7 +49,9 @@ function requestVotes(state: RaftState, pre: boolean, transfer: boolean): void {
   }
 }
 
-/** Counts a candidate's own vote. Like any other vote, it counts once it is on disk. */
+/**
+ * Counts a candidate's own vote. Like any other vote, it only counts once it has been persisted.
+ */
 export function countOwnVote(state: RaftState): void {
   assert(state.vote === state.id, 'a candidate votes for itself')
   onVote(state, state.id, 'compared')
@@ -65,18 +71,21 @@ export function onVoteReply(state: RaftState, message: Message & { type: 'voteRe
   const { from, pre, granted, term } = message
   if (!granted) learnCommit(state, message.commit, message.commitTerm)
   if (state.role !== (pre ? 'preCandidate' : 'candidate')) return
-  // A vote granted to an earlier campaign doesn't count in the current term.
+  // A vote granted in an earlier campaign doesn't count in the current term.
   if (granted && term !== (pre ? state.term + 1 : state.term)) return
   if (!granted) onVote(state, from, 'refused')
   else onVote(state, from, message.compared ? 'compared' : 'uncompared')
 }
 
 /**
- * Adopts the commit index of the other node if both logs agree up to there. This helps when one of
- * two nodes has missed a change of the configuration and the other one can't win without it:
+ * Adopts another node's commit index if both logs match up to that index. This breaks a deadlock in
+ * which one of two nodes has missed a configuration change, and the other can't win an election
+ * without it:
  *
- * - A candidate learns from a refusal that the other node was removed, so it doesn't need its vote.
- * - A learner with the longer log learns from a request that it is a voter now, so it can campaign.
+ * - A candidate learns from a rejection that the other node was removed, so it doesn't need that
+ *   vote.
+ * - A learner with the longer log learns from a vote request that it is now a voter, so it can
+ *   campaign.
  */
 function learnCommit(state: RaftState, commit: number, commitTerm: number): void {
   const { log, role, healing } = state
@@ -84,19 +93,26 @@ function learnCommit(state: RaftState, commit: number, commitTerm: number): void
   if (commit > log.committed && log.matches(commit, commitTerm)) log.commitTo(commit)
 }
 
-/** The commit index and its term; 0 for a damaged log, which can't tell what is committed. */
+/**
+ * Returns the commit index and its term. Both are 0 if the log is damaged, because the node then
+ * can't tell what is committed.
+ */
 function commitOf({ log, healing }: RaftState): { commit: number; commitTerm: number } {
   const commit = healing === undefined ? log.committed : 0
   return { commit, commitTerm: commit === 0 ? 0 : log.term(commit)! }
 }
 
+/**
+ * Rejects a vote or pre-vote request. The reply includes this node's commit index, which the
+ * candidate may adopt.
+ */
 export function rejectVote(state: RaftState, to: NodeId, pre: boolean): void {
   state.send(to, { type: 'voteReply', pre, granted: false, ...commitOf(state) })
 }
 
 /**
- * Whether this node heard of its leader within the last election timeout. If so, it ignores
- * candidates (Ongaro's dissertation, section 4.2.3).
+ * Checks whether this node has heard from its leader within the last election timeout. If so, it
+ * ignores vote requests (Ongaro's dissertation, section 4.2.3).
  */
 export function heardOfLeader(state: RaftState): boolean {
   return state.leader !== undefined && state.electionElapsed < state.settings.electionTicks
@@ -117,7 +133,7 @@ export function onVoteRequest(state: RaftState, message: Message & { type: 'vote
     rejectVote(state, from, pre)
     return
   }
-  // A granted pre-vote carries the term that was asked for, which this node has not entered.
+  // A granted pre-vote carries the requested term, which this node has not entered.
   state.send(from, { type: 'voteReply', pre, granted: true, compared }, term)
   if (pre) return
   state.vote = from

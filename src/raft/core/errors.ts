@@ -2,8 +2,8 @@ import { DpsError } from '../../base/index.js'
 import type { NodeId } from './configuration.js'
 
 /**
- * Thrown when only the leader can do this. Its code is UNAVAILABLE, and nothing was appended. `leader` is the node to
- * ask instead, if known.
+ * Thrown when an operation requires the leader and this node is not the leader. The code is
+ * UNAVAILABLE, and nothing has been appended. `leader` is the node to retry on, if known.
  */
 export class NotLeaderError extends DpsError {
   readonly leader: NodeId | undefined

@@ -5,11 +5,15 @@ import type { RaftState } from './node-state.js'
 import type { Message } from './types.js'
 import { defectOfChanges } from './validation.js'
 
+/**
+ * Advances the election timer of a non-leader by one tick, and starts a pre-vote when it expires.
+ */
 export function tickFollower(state: RaftState): void {
   state.electionElapsed++
   if (state.electionElapsed < state.timeoutTicks) return
   if (!state.promotable) {
-    // A learner starts no election, but it must not go on naming a leader that has fallen silent.
+    // A learner never starts an election, but it must stop reporting a leader that no longer
+    // responds.
     state.leader = undefined
     return
   }
@@ -17,17 +21,17 @@ export function tickFollower(state: RaftState): void {
   campaign(state, 'preVote')
 }
 
-/** Handles a message of this term at a node that is not the leader. */
+/** Handles a message from the current term on a node that is not the leader. */
 export function stepFollower(state: RaftState, message: Message): void {
   const { leader } = state
   switch (message.type) {
     case 'timeoutNow':
-      // A node that is campaigning itself has no leader that could hand over to it.
+      // A node that is already campaigning has no leader that could transfer leadership to it.
       if (state.role === 'follower') campaign(state, 'transfer')
       return
     case 'transfer':
-      // The request is forwarded only once. If the leader has changed meanwhile, the node that
-      // asked must find the new one.
+      // The request is forwarded only once. If the leader has changed in the meantime, the
+      // requester must find the new one.
       if (leader !== undefined && leader !== message.from) {
         state.send(leader, { type: 'transfer', target: message.target })
       }
@@ -38,13 +42,13 @@ export function stepFollower(state: RaftState, message: Message): void {
       else state.readStates.push({ context: message.context, index: message.index })
       return
     default:
-    // Ignored: a reply to a role that this node had earlier in the term.
+    // Ignore replies meant for a role that this node had earlier in the term.
   }
 }
 
 /**
- * Notes a message from the leader of this term: a node that was campaigning becomes a follower, and
- * the election timer restarts.
+ * Records contact from the leader of the current term. A campaigning node becomes a follower, and
+ * the election timer is reset.
  */
 export function heardFromLeader(state: RaftState, from: NodeId): void {
   state.conflict = undefined
@@ -52,7 +56,11 @@ export function heardFromLeader(state: RaftState, from: NodeId): void {
   state.electionElapsed = 0
 }
 
-/** @returns what is wrong with the message, if it was ignored */
+/**
+ * Handles an AppendEntries request. Appends the entries and acknowledges them if the log matches,
+ * and otherwise rejects the request with a hint for the leader.
+ * @returns the reason if the message was ignored as invalid
+ */
 export function onAppend(
   state: RaftState,
   message: Message & { type: 'append' },
@@ -89,19 +97,23 @@ export function onAppend(
   return undefined
 }
 
+/**
+ * Handles a heartbeat: checks that this node still has the entries it acknowledged, advances the
+ * commit index and replies. A healing node also asks the leader how far it must catch up.
+ */
 export function onHeartbeat(state: RaftState, message: Message & { type: 'heartbeat' }): void {
   const { from, commit, round, held } = message
   const { log } = state
   const acknowledged = Math.max(commit, held?.index ?? 0)
   const isLost = acknowledged > log.last || (held !== undefined && log.hasOther(held))
-  // A node that heals already starts again if the loss goes beyond its target.
+  // A node that is already healing starts over if the loss extends beyond its target.
   const covered = state.healing === undefined ? 0 : (state.healing.target ?? acknowledged)
   if (isLost && acknowledged > covered) state.noticeSetBack()
   const { healing } = state
-  // After damage this log may be shorter than the leader believes, so the leader's commit index may
-  // lie beyond its end.
+  // A damaged log may be shorter than the leader believes, so the leader's commit index may lie
+  // beyond its end.
   if (healing === undefined) log.commitTo(commit)
-  // A read round only confirms that no later term exists, so a node with a damaged log may answer
+  // A read round only confirms that no later term exists, so a node with a damaged log may reply to
   // it.
   const last = log.lastTerm === state.term && { held: log.idAt(log.last) }
   state.send(from, { type: 'heartbeatReply', round, ...last })
@@ -110,12 +122,16 @@ export function onHeartbeat(state: RaftState, message: Message & { type: 'heartb
   }
 }
 
+/**
+ * Handles an InstallSnapshot message whose data has been fully received. Replaces the log with the
+ * snapshot, unless the log already covers it.
+ */
 export function onSnapshot(state: RaftState, message: Message & { type: 'snapshot' }): void {
   const { from, snapshot } = message
   const { log } = state
   if (snapshot.index > log.committed) {
     if (log.matches(snapshot.index, snapshot.term)) {
-      // The log already holds everything in the snapshot, and more. Keep the rest.
+      // The log already contains everything in the snapshot, so keep the entries that follow it.
       log.commitTo(snapshot.index)
     } else {
       log.restore(snapshot)
@@ -128,12 +144,15 @@ export function onSnapshot(state: RaftState, message: Message & { type: 'snapsho
 function onHealingTarget(state: RaftState, context: string, index: number): void {
   const { healing } = state
   if (healing?.context !== context) return
-  // The lowest answer counts. Entries above it that an earlier leader named may have been lost with
+  // Use the lowest target. Higher entries that an earlier leader reported may have been lost with
   // that leader, and an idle cluster might never reach such a high index again.
   healing.target = Math.min(healing.target ?? index, index)
 }
 
-/** True once the log again holds every committed entry that this node ever acknowledged. */
+/**
+ * Checks whether a healing node has caught up, so that its log again holds every committed entry
+ * that it ever acknowledged.
+ */
 export function isHealed(state: RaftState): boolean {
   const target = state.healing?.target
   return target !== undefined && state.log.committed >= target

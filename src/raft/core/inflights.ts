@@ -1,13 +1,17 @@
 import { assert } from '../../base/index.js'
 
-/** The appends sent to one follower and not yet answered, limited in number and bytes. */
+/**
+ * The flow-control window for one follower. Tracks unacknowledged appends, and limits their number
+ * and total size.
+ */
 export class Inflights {
   /**
-   * Last index and size of each append, ascending. The first `#head` of them are already answered.
+   * The last index and size of each append, in ascending order. The first `#head` of them have been
+   * acknowledged.
    */
   #sent: { index: number; bytes: number }[] = []
   #head = 0
-  /** Invariant: the total size of the appends that are not answered. */
+  /** Total size, in bytes, of the unacknowledged appends. */
   #bytes = 0
   readonly #messagesMax: number
   readonly #bytesMax: number
@@ -17,18 +21,25 @@ export class Inflights {
     this.#bytesMax = bytesMax
   }
 
+  /** Number of unacknowledged appends. */
   get count(): number {
     return this.#sent.length - this.#head
   }
 
+  /** Total size, in bytes, of the unacknowledged appends. */
   get bytes(): number {
     return this.#bytes
   }
 
+  /** Whether the window has reached its message limit or its byte limit. */
   get full(): boolean {
     return this.count >= this.#messagesMax || this.#bytes >= this.#bytesMax
   }
 
+  /**
+   * Records a sent append whose last entry is `index`. The window must not be full, and indexes
+   * must increase.
+   */
   add(index: number, bytes: number): void {
     assert(!this.full, 'the window is not full')
     assert((this.#sent.at(-1)?.index ?? 0) < index, 'appends are sent in order')
@@ -37,19 +48,21 @@ export class Inflights {
   }
 
   /**
-   * Removes every append that ends at or before `index`: one acknowledgement answers all of them.
+   * Removes every append that ends at or before `index`, because acknowledgements are cumulative.
    */
   free(index: number): void {
     while (this.#head < this.#sent.length && this.#sent[this.#head]!.index <= index) {
       this.#bytes -= this.#sent[this.#head++]!.bytes
     }
-    // Drop the answered part once it is more than half, so the list stays within twice the window.
+    // Drop the acknowledged prefix once it is more than half of the list, so that the list stays
+    // within twice the window size.
     if (this.#head > this.#sent.length / 2) {
       this.#sent = this.#sent.slice(this.#head)
       this.#head = 0
     }
   }
 
+  /** Empties the window, forgetting all unacknowledged appends. */
   clear(): void {
     this.#sent = []
     this.#head = 0

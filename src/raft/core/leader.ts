@@ -16,14 +16,18 @@ import {
 import { type Entry, entryBytes, type Message } from './types.js'
 
 /**
- * The index and term that a proposal was given. If an entry of another term is committed at
- * `index`, the proposal is lost.
+ * The log index and term assigned to a proposal. If an entry from another term is committed at
+ * `index`, the proposal has been lost.
  */
 export interface Proposed {
   index: number
   term: number
 }
 
+/**
+ * Makes a candidate that has won its election the leader, and appends the no-op entry that starts
+ * its term.
+ */
 export function becomeLeader(state: RaftState): void {
   const { log, tracker } = state
   assert(state.role === 'candidate', 'only a candidate is elected')
@@ -34,11 +38,12 @@ export function becomeLeader(state: RaftState): void {
   state.become('leader', state.id, leadership)
   state.conflict = undefined
   tracker.startTracking(state.id, log.last)
-  // Committing this entry also commits those of earlier terms, which might otherwise wait for ever.
+  // Committing this entry also commits the entries of earlier terms, which might otherwise wait
+  // forever.
   append(state, [{ kind: 'noop', index: log.last + 1, term: state.term }])
 }
 
-/** Whether `self` can no longer lead once this change takes effect. */
+/** Checks whether a change removes or demotes `self`, which then can no longer be the leader. */
 function excludes({ kind, id }: ConfigurationChange, self: NodeId): boolean {
   return id === self && kind !== 'addVoter'
 }
@@ -49,7 +54,10 @@ function append(state: RaftState, entries: Entry[]): void {
   state.tracker.progress.get(state.id)!.next = state.log.last + 1
 }
 
-/** Counts the leader's own log like a follower's: entries count once they are on disk. */
+/**
+ * Counts the leader's persisted entries towards the commit quorum. As with a follower, only entries
+ * on disk count.
+ */
 export function acknowledgeOwnLog(state: RaftState): void {
   if (state.tracker.progress.get(state.id)!.acknowledged(state.log.stable)) commitAgreed(state)
 }
@@ -69,7 +77,10 @@ function leadershipFor(state: RaftState): Leadership {
   return leadership
 }
 
-/** Appends all commands or none. @returns the index and term of each */
+/**
+ * Appends commands to the leader's log, either all of them or none.
+ * @returns the index and term assigned to each command
+ */
 export function propose(state: RaftState, commands: readonly Uint8Array[]): Proposed[] {
   const leadership = leadershipFor(state)
   const { entryBytesMax, uncommittedBytesMax } = state.settings
@@ -86,7 +97,8 @@ export function propose(state: RaftState, commands: readonly Uint8Array[]): Prop
     bytes += entryBytes(entry)
     entries.push(entry)
   }
-  // A leader with nothing uncommitted accepts any size, or a very large batch could never pass.
+  // A leader with no uncommitted entries accepts a batch of any size. Otherwise, a very large batch
+  // could never be proposed.
   const { uncommittedBytes } = leadership
   if (uncommittedBytes > 0 && uncommittedBytes + bytes > uncommittedBytesMax) {
     const waiting = `${uncommittedBytes} B are not committed yet`
@@ -98,11 +110,16 @@ export function propose(state: RaftState, commands: readonly Uint8Array[]): Prop
   return entries.map((entry) => ({ index: entry.index, term }))
 }
 
+/**
+ * Appends a configuration change to the leader's log, and returns its index and term.
+ * @throws ABORTED if another change is pending, or the leader has not yet committed an entry in its
+ *   term
+ */
 export function proposeChange(state: RaftState, change: ConfigurationChange): Proposed {
   const leadership = leadershipFor(state)
-  // Until this leader has committed an entry of its own term, a change of an earlier leader could
-  // still be committed instead of this one, by a majority that doesn't overlap (raft-dev, July
-  // 2015).
+  // Until this leader has committed an entry in its own term, an earlier leader's change could
+  // still be committed instead of this one, by a non-overlapping majority (raft-dev mailing list,
+  // July 2015).
   const settled = hasCommittedInTerm(state)
   if (!settled || leadership.pendingConfiguration > state.log.applied) {
     throw new DpsError('ABORTED', 'another change of members is in progress: try again')
@@ -115,7 +132,10 @@ export function proposeChange(state: RaftState, change: ConfigurationChange): Pr
   return { index, term: state.term }
 }
 
-/** @returns false when too many reads are waiting already */
+/**
+ * Queues a ReadIndex request on the leader, to be confirmed by the next round of heartbeats.
+ * @returns false if too many reads are already pending
+ */
 export function readAtLeader(state: RaftState, context: string, from: NodeId): boolean {
   const { reads } = state.leadership!
   if (reads.size >= state.settings.readsMax) return false
@@ -124,8 +144,7 @@ export function readAtLeader(state: RaftState, context: string, from: NodeId): b
 }
 
 /**
- * A member lost entries that it had acknowledged. Tells it the index up to which it must recover
- * its log.
+ * Tells a member that has lost acknowledged entries the index up to which it must recover its log.
  */
 function answerHealing(state: RaftState, context: string, from: NodeId): void {
   const progress = state.tracker.progress.get(from)
@@ -134,6 +153,10 @@ function answerHealing(state: RaftState, context: string, from: NodeId): void {
   state.send(from, { type: 'readIndexReply', context, heal: true, index: state.log.last })
 }
 
+/**
+ * Starts transferring leadership to `target`, which receives `timeoutNow` once its log has caught
+ * up. Does nothing if `target` is not another voter.
+ */
 export function transferTo(state: RaftState, target: NodeId): void {
   const leadership = state.leadership!
   if (target === state.id || leadership.transferee === target) return
@@ -155,6 +178,10 @@ function continueTransfer(state: RaftState, from: NodeId, progress: MemberProgre
   state.send(from, { type: 'timeoutNow' })
 }
 
+/**
+ * Advances the leader's timers by one tick. Sends heartbeats when they are due, and steps down if a
+ * quorum has not responded within an election timeout (CheckQuorum).
+ */
 export function tickLeader(state: RaftState): void {
   const { settings, tracker } = state
   const leadership = state.leadership!
@@ -166,8 +193,8 @@ export function tickLeader(state: RaftState): void {
   )
   if (state.electionElapsed >= settings.electionTicks) {
     state.electionElapsed = 0
-    // A leader that no majority hears can't commit anything, and another one may already be
-    // elected.
+    // A leader that can't reach a majority can't commit anything, and another leader may already
+    // have been elected.
     if (!tracker.quorumActive(state.id)) {
       state.follow(state.term, undefined)
       return
@@ -180,6 +207,7 @@ export function tickLeader(state: RaftState): void {
   }
 }
 
+/** Handles replies, read requests and leadership transfer requests on the leader. */
 export function stepLeader(state: RaftState, message: Message): void {
   const { from } = message
   const progress = state.tracker.progress.get(from)
@@ -198,7 +226,7 @@ export function stepLeader(state: RaftState, message: Message): void {
       transferTo(state, message.target)
       return
     default:
-    // Ignored: a reply to a role that this node had earlier in the term.
+    // Ignore replies meant for a role that this node had earlier in the term.
   }
 }
 
@@ -225,8 +253,8 @@ function onAppendReply(
   if (!news && !(progress.state === 'probe' && progress.match === index)) return
   if (progress.state === 'probe') progress.becomeReplicate()
   else if (progress.state === 'snapshot') {
-    // The log now continues the follower's (through the snapshot or otherwise), so entries can
-    // flow.
+    // The leader's log now connects to the follower's (through the snapshot or otherwise), so
+    // replication can resume.
     if (progress.match + 1 >= log.first) progress.becomeReplicate()
     else if (progress.match >= progress.pendingSnapshot!.index) progress.becomeProbe()
   } else progress.inflights.free(index)
@@ -242,16 +270,16 @@ function onHeartbeatReply(
   const { log } = state
   const { held, from } = message
   const isUnknown = held !== undefined && (held.index > log.last || log.hasOther(held))
-  // The member has an entry that this leader wrote and has forgotten. But before an append has
-  // compared the two logs, the entry may also belong to another past with the same term.
+  // The member has an entry that this leader wrote and has since lost. But until an append has
+  // compared the two logs, the entry could also belong to a diverged branch with the same term.
   const isCompared = progress.match > 0 || message.conflict
   if (isUnknown && isCompared && held.term === state.term && held.index > log.committed) {
     state.noticeSetBack()
     return
   }
   if (message.conflict) {
-    // The member steps aside once a majority has confirmed this leader. It doesn't count as active,
-    // so a leader that most voters refuse steps down.
+    // The member fences itself once a majority has confirmed this leader. It doesn't count as
+    // active, so a leader that most voters reject steps down.
     readAtLeader(state, CONFLICT_CONTEXT, from)
     return
   }
@@ -260,8 +288,8 @@ function onHeartbeatReply(
   if (progress.state === 'snapshot') {
     if (progress.interrupted) resumeSnapshot(state, message.from, progress)
   } else if (progress.match < state.log.last) {
-    // The follower is behind although everything was sent, so an append may be lost. An empty one
-    // finds out.
+    // The follower is behind although everything was sent, so an append may have been lost. An
+    // empty append will reveal that.
     progress.appendDue = true
   }
   const confirms = !isUnknown && message.round <= state.leadership!.reads.round
@@ -272,8 +300,8 @@ function onHeartbeatReply(
 }
 
 /**
- * Sends a last heartbeat to a removed member, so that it learns that its removal is committed (if
- * its log holds that entry).
+ * Sends a final heartbeat to a removed member, so that it learns that its removal is committed
+ * (provided that its log holds that entry).
  */
 export function notifyRemoved(state: RaftState, { kind, id }: ConfigurationChange): void {
   const progress = state.tracker.progress.get(id)
@@ -282,11 +310,14 @@ export function notifyRemoved(state: RaftState, { kind, id }: ConfigurationChang
   state.send(id, heartbeatFor(state, progress, commit, 0))
 }
 
-/** Runs at the leader after a configuration took effect. */
+/**
+ * Updates the leader after a configuration change has taken effect. Steps down if this node is no
+ * longer a voter, and otherwise re-evaluates commits and reads under the new quorum.
+ */
 export function afterChange(state: RaftState): void {
   const leadership = state.leadership!
   if (!state.tracker.isVoter(state.id)) {
-    // A last heartbeat tells the others that the change is committed, before this node steps down.
+    // Before stepping down, send a final heartbeat to tell the others that the change is committed.
     sendHeartbeats(state)
     state.follow(state.term, undefined)
     return
@@ -295,7 +326,7 @@ export function afterChange(state: RaftState): void {
   if (transferee !== undefined && !state.tracker.isVoter(transferee)) {
     leadership.transferee = undefined
   }
-  // The new majority decides about the entries after the change, and may already hold them.
+  // Entries after the change are committed by the new majority, which may already hold them.
   commitAgreed(state)
   confirmReads(state)
 }

@@ -1,9 +1,25 @@
 /**
- * The replicated log in memory: all entries since the last compaction, with four cursors. The log
- * store holds the same entries up to `stable`; those above it are not on disk yet.
+ * The in-memory Raft log: all entries since the last compaction, and four cursors into them.
  *
  *     offset < … applied <= applying <= committed <= last
  *                                        stable   <= last
+ *
+ * The log store holds the same entries up to `stable`; later entries are not on disk yet. Entries
+ * up to `applying` have been handed to the state machine, and those up to `applied` are done.
+ * `stable` and `committed` are independent, because a majority can commit an entry before this node
+ * has persisted it.
+ *
+ * Because every retained entry is in memory, the core never has to read the disk, and all methods
+ * are synchronous. The price is that the runner must compact the log to bound its size.
+ *
+ * Invariants (see `check`):
+ * - Indexes are contiguous, and terms never decrease.
+ * - The commit index never decreases, and a committed entry is never replaced by a different one.
+ * - There is no gap between the snapshot and the first entry.
+ * - At most one configuration entry is uncommitted.
+ *
+ * Unlike in standard Raft, index and term alone don't identify an entry here, because a leader
+ * whose disk was rolled back can reuse them. Entries are therefore also compared by checksum.
  */
 import { assert, crc32c } from '../../base/index.js'
 import {
@@ -21,7 +37,10 @@ export interface LogStart {
   applied: number
 }
 
-/** The CRC-32C of a command, or of the kind and the member of a change; 1 for a noop. Never 0. */
+/**
+ * Returns an entry's checksum, which is never 0. It is the CRC-32C of a command's data or of a
+ * configuration change's kind and member, and 1 for a no-op.
+ */
 function checksumOf(entry: Entry): number {
   if (entry.kind === 'noop') return 1
   const data =
@@ -29,30 +48,39 @@ function checksumOf(entry: Entry): number {
   return (data.length > 0 && crc32c(data)) || 2
 }
 
+/** The in-memory log of one node, with its stable, committed and applied indexes. */
 export class RaftLog {
-  /** Entries offset+1 … last, contiguous. Terms never decrease. */
+  /** The entries from `offset + 1` to `last`, without gaps. Their terms never decrease. */
   #entries: Entry[] = []
-  /** Index before the first entry. Invariant: offset <= snapshot.index. */
+  /** The index before the first entry. Invariant: offset <= snapshot.index. */
   #offset: number
-  /** Term at `offset`. */
+  /** Term of the entry at `offset`. */
   #offsetTerm: number
-  /** Newest snapshot; its index never decreases. Invariant: snapshot.index <= committed. */
+  /** The latest snapshot. Its index never decreases. Invariant: snapshot.index <= committed. */
   #snapshot: SnapshotMeta
-  /** True while a restored snapshot is not on disk yet; nothing is applied meanwhile. */
+  /**
+   * True while a restored snapshot has not been persisted yet. No entries are applied during that
+   * time.
+   */
   #installing = false
   /** Highest index known to be on disk. Invariant: offset <= stable <= last. */
   #stable: number
   /** Highest index known to be committed; never decreases. Invariant: committed <= last. */
   #committed: number
-  /** Highest index handed out to be applied. Invariant: applied <= applying <= committed. */
+  /** Highest index handed to the state machine. Invariant: applied <= applying <= committed. */
   #applying: number
   /** Highest index reported as applied; never decreases. */
   #applied: number
-  /** Total size of `#entries`, with overhead. */
+  /** Total size of `#entries` in bytes, including overhead. */
   #bytes = 0
-  /** Indexes of configuration entries above `applied`, ascending; at most one is uncommitted. */
+  /**
+   * Indexes of the configuration entries above `applied`, in ascending order. At most one of them
+   * is uncommitted.
+   */
   #configs: number[] = []
-  /** The last result of `idAt`. Most messages in a row name the same entry. */
+  /**
+   * Caches the last result of `idAt`, because consecutive messages usually refer to the same entry.
+   */
   #named: { entry: Entry; id: EntryId } | undefined
 
   constructor({ snapshot, entries, commit, applied }: LogStart) {
@@ -78,7 +106,7 @@ export class RaftLog {
       'the log contains or continues its snapshot',
     )
     assert(applied >= snapshot.index, 'the state is not older than the snapshot')
-    // The commit index on disk may be out of date; every applied entry was committed.
+    // The persisted commit index may be stale, but every applied entry is known to be committed.
     this.#committed = Math.max(commit, applied)
     assert(this.#committed <= this.last, 'every committed entry is in the log')
     this.#applying = applied
@@ -87,35 +115,42 @@ export class RaftLog {
     this.check()
   }
 
-  /** Lowest index whose entry is still in the log (last + 1 when there is none). */
+  /** Index of the first entry still in the log, or `last + 1` if the log is empty. */
   get first(): number {
     return this.#offset + 1
   }
 
+  /** Index of the last entry, or of the last compacted entry if the log is empty. */
   get last(): number {
     return this.#offset + this.#entries.length
   }
 
+  /** Term of the entry at {@link last}. */
   get lastTerm(): number {
     return this.#entries.at(-1)?.term ?? this.#offsetTerm
   }
 
+  /** Highest index known to be on disk. */
   get stable(): number {
     return this.#stable
   }
 
+  /** The commit index: the highest index known to be committed. */
   get committed(): number {
     return this.#committed
   }
 
+  /** Highest index that the state machine has applied. */
   get applied(): number {
     return this.#applied
   }
 
+  /** Metadata of the latest snapshot. */
   get snapshot(): SnapshotMeta {
     return this.#snapshot
   }
 
+  /** Total size, in bytes, of the entries in memory, including their overhead. */
   get sizeBytes(): number {
     return this.#bytes
   }
@@ -125,21 +160,29 @@ export class RaftLog {
     return this.#installing ? this.#snapshot : undefined
   }
 
-  /** Term at an index; undefined when the entry was compacted away or doesn't exist yet. */
+  /**
+   * Returns the term of the entry at `index`, or undefined if that entry has been compacted or
+   * doesn't exist yet.
+   */
   term(index: number): number | undefined {
     if (index === this.#offset) return this.#offsetTerm
     return this.#entries[index - this.#offset - 1]?.term
   }
 
+  /** Checks whether the entry at `index` has the given term. */
   matches(index: number, term: number): boolean {
     return this.term(index) === term
   }
 
+  /**
+   * Returns the index, term and checksum that identify the entry at `index`. Unknown values are 0.
+   */
   idAt(index: number): EntryId {
     const entry = this.#entries[index - this.#offset - 1]
     if (entry === undefined) return { index, term: this.term(index) ?? 0, checksum: 0 }
     if (this.#named?.entry !== entry) {
-      // All noops are equal, so the entry before them has to tell two pasts apart.
+      // All no-ops are identical, so the preceding entry's checksum is used to tell diverged
+      // branches apart.
       let at = index - this.#offset - 1
       while (this.#entries[at]?.kind === 'noop') at--
       const checksum = at < 0 ? 0 : checksumOf(this.#entries[at]!)
@@ -148,7 +191,10 @@ export class RaftLog {
     return this.#named.id
   }
 
-  /** Whether this log certainly has, or had before a compaction, another entry at that index. */
+  /**
+   * Checks whether this log definitely has a different entry at the given index, or had one before
+   * compaction.
+   */
   hasOther({ index, term, checksum }: EntryId): boolean {
     if (term === 0 || index > this.last) return false
     if (index < this.#offset) return term > this.#offsetTerm
@@ -157,7 +203,10 @@ export class RaftLog {
     return checksum !== 0 && own !== 0 && checksum !== own
   }
 
-  /** The position of the first of these entries that this log doesn't have; -1 if it has all. */
+  /**
+   * Returns the array position of the first of `entries` that this log doesn't contain, or -1 if it
+   * contains all of them.
+   */
   firstNew(entries: readonly Entry[]): number {
     return entries.findIndex((entry) => {
       const { index, term } = entry
@@ -167,7 +216,7 @@ export class RaftLog {
     })
   }
 
-  /** The configuration entries that are not applied yet, in order. */
+  /** The configuration entries that have not been applied yet, in log order. */
   get unappliedConfigurations(): ConfigurationEntry[] {
     return this.#configs.map(
       (index) => this.#entries[index - this.#offset - 1] as ConfigurationEntry,
@@ -175,16 +224,16 @@ export class RaftLog {
   }
 
   /**
-   * Whether a log that ends with this index and term holds every entry that this node may know as
-   * committed (Raft paper, section 5.4.1).
+   * Checks whether a candidate's log, given its last index and term, is at least as up to date as
+   * this one (Raft paper, section 5.4.1).
    */
   isUpToDate(lastIndex: number, lastTerm: number): boolean {
     return lastTerm > this.lastTerm || (lastTerm === this.lastTerm && lastIndex >= this.last)
   }
 
   /**
-   * True when a configuration entry is committed but not applied: this node still counts majorities
-   * by the old configuration.
+   * Whether a configuration entry is committed but not yet applied. In that case, this node still
+   * computes quorums from the old configuration.
    */
   get hasUnappliedConfiguration(): boolean {
     const next = this.#configs[0]
@@ -192,24 +241,28 @@ export class RaftLog {
   }
 
   /**
-   * The commit index that a leader may announce. It ends before a configuration change that is not
-   * yet in effect here; a change takes effect only once its commit index is on disk. If a member
-   * learned of its removal earlier, it could leave, and after a restart this node might need that
-   * member's vote to learn of the removal.
+   * The commit index that a leader may announce. It stops short of any configuration change that is
+   * not yet in effect here, and a change only takes effect once its commit index is on disk. If a
+   * member learned of its removal any earlier, it could leave, and after a restart this node might
+   * need that member's vote to learn of the removal.
    */
   get announceable(): number {
     return this.hasUnappliedConfiguration ? this.#configs[0]! - 1 : this.#committed
   }
 
   /**
-   * The highest index that a leader may commit now: the next configuration change. Entries after
-   * the change need the majority of the new configuration, whichever node leads.
+   * The highest index that a leader may currently commit, which is that of the next configuration
+   * change, if any. Entries after the change need a majority of the new configuration, whichever
+   * node is the leader.
    */
   get commitLimit(): number {
     return this.#configs[0] ?? this.last
   }
 
-  /** The entries from `from` on, up to `bytesMax`, but at least one if there is one. */
+  /**
+   * Returns the entries from `from` to `through`, limited to `bytesMax` in total. A non-empty range
+   * always yields at least one entry.
+   */
   slice(from: number, bytesMax: number, through: number = this.last): Entry[] {
     assert(from > this.#offset, `entry ${from} is still in the log`)
     const start = from - this.#offset - 1
@@ -224,7 +277,7 @@ export class RaftLog {
     return this.#entries.slice(start, end)
   }
 
-  /** Total size of the entries in (from, through]. */
+  /** Returns the total size, in bytes, of the entries in the range (from, through]. */
   bytesBetween(from: number, through: number): number {
     let bytes = 0
     for (let index = from + 1; index <= through; index++) {
@@ -233,19 +286,19 @@ export class RaftLog {
     return bytes
   }
 
-  /** Appends the leader's own entries at the end. */
+  /** Appends the leader's own entries to the end of the log. */
   append(entries: readonly Entry[]): void {
     this.#push(entries)
     this.check()
   }
 
   /**
-   * Stores a leader's entries that follow (`prevIndex`, `prevTerm`). Entries that match are kept,
-   * with everything after them: a delayed, shorter append must not remove what a newer one brought.
-   * The first entry that differs replaces the rest of the log.
+   * Appends entries from the leader that follow (`prevIndex`, `prevTerm`). If they all match
+   * existing entries, the log is not truncated, because a delayed, shorter append must not remove
+   * what a newer one added. Otherwise, the log is replaced from the first conflicting entry onward.
    *
-   * @returns index of the last of these entries, or undefined when the log doesn't match at
-   * `prevIndex`
+   * @returns the index of the last of `entries`, or undefined if the log doesn't match at
+   *   `prevIndex`
    */
   accept(prevIndex: number, prevTerm: number, entries: readonly Entry[]): number | undefined {
     if (!this.matches(prevIndex, prevTerm)) return undefined
@@ -259,11 +312,11 @@ export class RaftLog {
   }
 
   /**
-   * The highest index up to `index` whose term is at most `term`; the two logs can't agree above
-   * it. This skips a whole term at a time, so the leader needs one round trip per term and not per
-   * entry.
+   * Finds the highest index up to `index` whose term is at most `term`. The two logs can't match
+   * above that point. This skips whole terms at a time, so the leader needs one round trip per term
+   * rather than per entry.
    *
-   * @returns the index and its term; term 0 when the log no longer knows it
+   * @returns the index and its term. The term is 0 if the entry has been compacted
    */
   conflict(index: number, term: number): { index: number; term: number } {
     let at = Math.min(index, this.last)
@@ -274,7 +327,10 @@ export class RaftLog {
     return { index: Math.max(at, 0), term: 0 }
   }
 
-  /** @returns whether the commit index grew */
+  /**
+   * Advances the commit index to `index`. Lower values are ignored.
+   * @returns whether the commit index increased
+   */
   commitTo(index: number): boolean {
     if (index <= this.#committed) return false
     assert(index <= this.last, `commit ${index} is in the log that ends at ${this.last}`)
@@ -282,36 +338,44 @@ export class RaftLog {
     return true
   }
 
-  /** Entries that aren't on disk yet. */
+  /** Returns the entries that have not been persisted yet. */
   unstable(): Entry[] {
     return this.#entries.slice(this.#stable - this.#offset)
   }
 
+  /** Whether any entries have not been persisted yet. */
   get hasUnstable(): boolean {
     return this.#stable < this.last
   }
 
   /**
-   * Notes that a batch that ended with this entry is on disk. Does nothing if that entry was
-   * replaced meanwhile.
+   * Marks the log as persisted up to the given entry. Does nothing if that entry has since been
+   * replaced.
    */
   stableTo(index: number, term: number): void {
     if (index > this.#stable && this.matches(index, term)) this.#stable = index
   }
 
+  /**
+   * Whether there are committed entries to hand to the state machine. Always false while a snapshot
+   * is being installed.
+   */
   get hasApplicable(): boolean {
     return !this.#installing && this.#applying < this.#committed
   }
 
-  /** Hands out the next committed entries; each entry is handed out once. */
+  /**
+   * Returns the next committed entries to apply, up to `bytesMax` in total. Each entry is returned
+   * only once.
+   */
   takeApplicable(bytesMax: number): Entry[] {
     if (!this.hasApplicable) return []
     return this.#take(bytesMax, this.#committed)
   }
 
   /**
-   * Like `takeApplicable`, but only entries on disk, and only those before the next configuration
-   * entry.
+   * Returns the next committed entries to apply, like `takeApplicable`, but stops before the first
+   * entry that is not persisted yet or is a configuration change.
    */
   takeStableCommands(bytesMax: number): Entry[] {
     const config = this.#configs.find((index) => index > this.#applying) ?? Number.POSITIVE_INFINITY
@@ -326,7 +390,7 @@ export class RaftLog {
     return entries
   }
 
-  /** The lowest index after which the entries are at most `bytes` in size. */
+  /** Returns the lowest index such that the entries after it total at most `bytes`. */
   indexBefore(bytes: number): number {
     let index = this.last
     let sum = 0
@@ -337,7 +401,10 @@ export class RaftLog {
     return index
   }
 
-  /** @returns the configuration entries that took effect, in order */
+  /**
+   * Advances the applied index to `index`.
+   * @returns the configuration entries that now take effect, in log order
+   */
   appliedTo(index: number): Entry[] {
     if (index <= this.#applied) return []
     assert(index <= this.#applying, `${index} was handed out to be applied`)
@@ -350,9 +417,9 @@ export class RaftLog {
   }
 
   /**
-   * Removes the entries up to `through`; a snapshot of an applied state is durable. The caller may
-   * keep some entries before the snapshot's index, so that followers that are a little behind don't
-   * need a whole snapshot.
+   * Discards the entries up to `through`, which must be covered by the durable `snapshot`. The
+   * caller may keep some entries from before the snapshot's index, so that slightly lagging
+   * followers don't need a full snapshot.
    */
   compact(snapshot: SnapshotMeta, through: number): void {
     assert(snapshot.index <= this.#applied, 'a snapshot holds only what was applied')
@@ -386,7 +453,8 @@ export class RaftLog {
   }
 
   /**
-   * Notes that the runner has installed the snapshot. Does nothing if another one came meanwhile.
+   * Marks the pending snapshot as installed by the runner. Does nothing if a newer snapshot has
+   * arrived since.
    */
   installed(snapshot: SnapshotMeta): void {
     if (!this.#installing || snapshot.index !== this.#snapshot.index) return
@@ -414,7 +482,7 @@ export class RaftLog {
     while ((this.#configs.at(-1) ?? 0) >= from) this.#configs.pop()
   }
 
-  /** Asserts the invariants of the fields, in constant time. */
+  /** Asserts the log's invariants. Runs in constant time. */
   check(): void {
     assert(this.#offset <= this.#snapshot.index, 'no gap between snapshot and log')
     assert(this.#snapshot.index <= this.#committed, 'a snapshot is committed')

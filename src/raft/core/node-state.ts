@@ -1,4 +1,4 @@
-/** The state of a node that all roles share, and the transitions between the roles. */
+/** The node state that all roles share, and the transitions between roles. */
 import { assert } from '../../base/index.js'
 import { type Configuration, changeConfiguration, type NodeId } from './configuration.js'
 import type { Leadership } from './leadership.js'
@@ -7,28 +7,31 @@ import { type RaftInit, type RaftSettings, settingsOf } from './settings.js'
 import { Tracker } from './tracker.js'
 import type { EntryId, Message, MessageBody, ReadState, Role } from './types.js'
 
-/** The part of a damaged log that the node must recover before it votes and leads as usual. */
+/**
+ * The recovery of a damaged log, which must complete before the node can vote normally or become
+ * leader.
+ */
 export interface Healing {
   readonly context: string
   /**
-   * The last index of a leader's log at some time after this node started; undefined until a leader
-   * has answered.
+   * The index that the node must catch up to: the last index of a leader's log at some time after
+   * this node started. Undefined until a leader has replied.
    */
   target: number | undefined
 }
 
-/** A leader whose log contradicts an entry that this node must not give up. */
+/** Describes a leader whose log contradicts an entry that this node must keep. */
 export interface Conflict {
   readonly leader: NodeId
   /** The leader's term. */
   readonly term: number
-  /** This node's entry. */
+  /** The entry in this node's log that the leader contradicts. */
   readonly held: EntryId
 }
 
 /**
- * Messages that only rely on the sender's term being on disk. They are sent without waiting for the
- * disk, so a leader keeps its majority although its followers' disks are slow.
+ * Message types that only require the sender's term to be persisted. They are sent without waiting
+ * for the disk, so that a leader keeps its quorum even if its followers' disks are slow.
  */
 const TERM_ONLY: ReadonlySet<Message['type']> = new Set([
   'heartbeatReply',
@@ -39,6 +42,10 @@ const TERM_ONLY: ReadonlySet<Message['type']> = new Set([
   'transfer',
 ] as const)
 
+/**
+ * The mutable state of one Raft node, including its outgoing messages. The election, follower and
+ * leader functions operate on it.
+ */
 export class RaftState {
   readonly id: NodeId
   readonly settings: RaftSettings
@@ -48,41 +55,55 @@ export class RaftState {
 
   /** Highest term seen; never decreases. */
   term: number
-  /** This node's vote in `term`. Once set, it changes only together with the term. */
+  /**
+   * The candidate that this node voted for in `term`. Once set, it only changes when the term does.
+   */
   vote: NodeId | undefined
   role: Role = 'follower'
   /**
-   * The leader of `term`, if known. Invariant: a leader's own id at the leader, undefined during a
-   * campaign.
+   * The leader of `term`, if known. It is always this node's own ID on the leader, and undefined
+   * during a campaign.
    */
   leader: NodeId | undefined
-  /** Set only while `role` is leader. */
+  /** Leader-only state. Set only while `role` is `leader`. */
   leadership: Leadership | undefined
-  /** Undefined when the log can be trusted. Invariant: a healing node is a follower. */
+  /** Set while the node is recovering a damaged log. Invariant: a healing node is a follower. */
   healing: Healing | undefined
-  /** How often since the start a peer has shown that this node was set back. */
+  /** Number of times since startup that a peer has revealed that this node was rolled back. */
   setBacks = 0
-  /** Set until this node hears a leader of a later term. */
+  /**
+   * The leader that this node rejects because their logs conflict. Cleared when this node accepts a
+   * leader of a later term.
+   */
   conflict: Conflict | undefined
-  /** True once a majority is known to have another past. The node then takes no part any more. */
+  /**
+   * True once a majority is known to have committed a different history. The node then stops
+   * participating.
+   */
   diverged: boolean
 
   /**
-   * Ticks since this node last heard of the leader or started its campaign; at a leader, since the
-   * last quorum check.
+   * Ticks since this node last heard from the leader or started its campaign. On the leader, ticks
+   * since the last quorum check.
    */
   electionElapsed = 0
-  /** At a leader: ticks since it last sent heartbeats. */
+  /** Ticks since the leader last sent heartbeats. */
   heartbeatElapsed = 0
-  /** Drawn anew for each wait. Invariant: electionTicks <= timeoutTicks < 2 * electionTicks. */
+  /**
+   * The randomized election timeout, chosen again on each reset. Invariant: electionTicks <=
+   * timeoutTicks < 2 * electionTicks.
+   */
   timeoutTicks = 0
 
-  /** Highest term on disk. Invariant: durableTerm <= term. */
+  /** Highest term that has been persisted. Invariant: durableTerm <= term. */
   durableTerm: number
 
-  /** Messages that rely only on what is on disk already. */
+  /**
+   * Outgoing messages that can be sent immediately, because they only depend on state that is
+   * already persisted.
+   */
   readonly appends: Message[] = []
-  /** Messages that must wait until the next batch is on disk. */
+  /** Outgoing messages that must wait until the next batch has been persisted. */
   readonly promises: Message[] = []
   readonly readStates: ReadState[] = []
 
@@ -109,8 +130,8 @@ export class RaftState {
   }
 
   /**
-   * Whether this node may lead: it is a voter, its log is undamaged, and no snapshot is being
-   * installed.
+   * Whether this node is eligible to become leader: it is a voter, its log is neither damaged nor
+   * diverged, and no snapshot is being installed.
    */
   get promotable(): boolean {
     const { log, tracker, healing } = this
@@ -119,8 +140,8 @@ export class RaftState {
   }
 
   /**
-   * The configuration after the changes that are in the log but not yet in effect here, if there
-   * are any.
+   * The configuration that will result from the unapplied changes in the log, or undefined if there
+   * are none.
    */
   get pendingConfiguration(): Configuration | undefined {
     const changes = this.log.unappliedConfigurations.map(({ change }) => change)
@@ -128,12 +149,17 @@ export class RaftState {
     return changes.reduce(changeConfiguration, this.tracker.configuration)
   }
 
+  /** Resets the election timer and picks a new randomized timeout. */
   restartElectionTimer(): void {
     const { electionTicks } = this.settings
     this.electionElapsed = 0
     this.timeoutTicks = electionTicks + Math.floor(this.#random.next() * electionTicks)
   }
 
+  /**
+   * Queues an outgoing message: in `promises` if it depends on state that must be persisted first,
+   * and otherwise in `appends`.
+   */
   send(to: NodeId, body: MessageBody, term = this.term): void {
     assert(to !== this.id, 'a node sends no message to itself')
     const message: Message = { from: this.id, to, term, ...body }
@@ -145,7 +171,7 @@ export class RaftState {
     else this.promises.push(message)
   }
 
-  /** Enters a term. A new term clears the vote. */
+  /** Sets the current term, and clears the vote if the term has increased. */
   enterTerm(term: number): void {
     assert(term >= this.term, 'terms never decrease')
     if (term > this.term) {
@@ -154,6 +180,10 @@ export class RaftState {
     }
   }
 
+  /**
+   * Switches to a new role, and resets the timers and vote tally. Without `leadership`, also
+   * discards the members' progress.
+   */
   become(role: Role, leader: NodeId | undefined, leadership?: Leadership): void {
     this.role = role
     this.leader = leader
@@ -164,27 +194,28 @@ export class RaftState {
     this.restartElectionTimer()
   }
 
+  /** Becomes a follower in `term`. Pass undefined for `leader` if the leader is not known. */
   follow(term: number, leader: NodeId | undefined): void {
     this.enterTerm(term)
     this.become('follower', leader)
   }
 
   /**
-   * Called when a peer has shown that this node has forgotten entries, for example because its disk
-   * was restored from a backup. From now on its log counts as damaged. See
+   * Handles evidence from a peer that this node has lost entries, for example because its disk was
+   * restored from a backup. From then on, its log is treated as damaged. See
    * docs/decisions/0080-members-that-were-set-back.md.
    */
   noticeSetBack(): void {
     this.setBacks++
     if (this.role !== 'follower') this.follow(this.term, undefined)
-    // The only voter would wait for ever, because no other member can lead.
+    // A sole voter would wait forever to heal, because no other member can become leader.
     const { voters } = this.tracker.configuration
     if (this.leader === undefined && voters.every((id) => id === this.id)) return
     const nonce = Math.floor(this.#random.next() * 2 ** 52).toString(36)
     this.healing = { context: `heal/${this.term}/${this.setBacks}/${nonce}`, target: undefined }
   }
 
-  /** Asserts the invariants of the fields. The cost grows only with the number of members. */
+  /** Asserts the state's invariants. The cost depends only on the number of members. */
   check(): void {
     const { role, leader, leadership, log, tracker } = this
     log.check()

@@ -3,11 +3,12 @@ import { Inflights } from './inflights.js'
 import type { SnapshotMeta } from './types.js'
 
 /**
- * - `probe`: the leader doesn't know where the two logs agree; it sends one append and waits for
- *   the answer.
- * - `replicate`: the logs agree; appends are sent without waiting, as far as the window allows.
- * - `snapshot`: the entries that the member needs were compacted away; no appends are sent until
- *   the outcome of the snapshot is reported.
+ * The leader's replication mode for one member:
+ * - `probe`: the leader doesn't know where the two logs match, so it sends one append and waits for
+ *   the reply.
+ * - `replicate`: the logs match, so appends are pipelined as far as the in-flight window allows.
+ * - `snapshot`: the entries that the member needs have been compacted. No appends are sent until
+ *   the outcome of the snapshot transfer is reported.
  */
 export type ProgressState = 'probe' | 'replicate' | 'snapshot'
 
@@ -17,41 +18,42 @@ export interface MemberProgressInit {
   inflightBytesMax: number
 }
 
-/** The leader's knowledge about one member's log. */
+/** The leader's view of one member's replication progress (etcd's `Progress`). */
 export class MemberProgress {
   /**
-   * Highest index known to be on the member's disk. Decreases only when the member reports a damaged
-   * log.
+   * Highest index known to be persisted on the member (`matchIndex`). Decreases only when the
+   * member reports a damaged log.
    */
   match = 0
-  /** Next index to send. Invariant: match < next. */
+  /** Index of the next entry to send (`nextIndex`). Invariant: match < next. */
   next: number
-  /** Highest commit index that the member can know from the messages sent to it. */
+  /** Highest commit index that the member could have learned from the messages sent to it. */
   sentCommit = 0
-  /** Size of the entries that were sent since an append last raised `sentCommit`. */
+  /** Total size, in bytes, of the entries sent since an append last raised `sentCommit`. */
   unannouncedBytes = 0
   state: ProgressState = 'probe'
-  /** Set only in state `snapshot`. */
+  /** The snapshot being sent to the member. Set only in the `snapshot` state. */
   pendingSnapshot: SnapshotMeta | undefined
   /**
-   * In state `snapshot`: the transfer was interrupted. It is requested again when the member is
-   * next heard of.
+   * Whether the snapshot transfer was interrupted. It is resumed when the member next responds.
+   * Only used in the `snapshot` state.
    */
   interrupted = false
   /**
-   * True when no append may be sent before the member answers: a probe is under way, or the window
-   * is full.
+   * Whether appends are paused until the member replies, because a probe is outstanding or the
+   * in-flight window is full.
    */
   paused = false
   /**
-   * True when the next append is sent even if it is empty, because an earlier message may be lost.
+   * Whether to send the next append even if it is empty, for example because an earlier message may
+   * have been lost.
    */
   appendDue = false
-  /** Whether the member was heard of since the last quorum check. */
+  /** Whether the member has responded since the last quorum check. */
   recentActive = false
-  /** Highest read round that the member confirmed in this leadership. */
+  /** Highest read round that the member has confirmed in this leader's term. */
   confirmedRound = 0
-  /** Empty except in state `replicate`. */
+  /** The unacknowledged appends. Always empty outside the `replicate` state. */
   readonly inflights: Inflights
 
   constructor({ next, inflightMessagesMax, inflightBytesMax }: MemberProgressInit) {
@@ -59,7 +61,7 @@ export class MemberProgress {
     this.inflights = new Inflights(inflightMessagesMax, inflightBytesMax)
   }
 
-  /** True when no append may be sent now. */
+  /** Whether sending appends to this member is currently blocked. */
   get isPaused(): boolean {
     return this.state === 'snapshot' || this.paused
   }
@@ -73,6 +75,9 @@ export class MemberProgress {
     this.inflights.clear()
   }
 
+  /**
+   * Switches to the `probe` state, starting after the last entry that the member is known to have.
+   */
   becomeProbe(): void {
     // After a completed snapshot, continue with the entry that follows it.
     const snapshotIndex = this.pendingSnapshot?.index ?? 0
@@ -81,12 +86,14 @@ export class MemberProgress {
     this.sentCommit = Math.min(this.sentCommit, this.next - 1)
   }
 
+  /** Switches to the `replicate` state, pipelining appends from `match + 1`. */
   becomeReplicate(): void {
     this.#reset('replicate')
     this.next = this.match + 1
     this.sentCommit = Math.min(this.sentCommit, this.match)
   }
 
+  /** Switches to the `snapshot` state, which pauses appends while `snapshot` is being sent. */
   becomeSnapshot(snapshot: SnapshotMeta): void {
     this.#reset('snapshot')
     this.pendingSnapshot = snapshot
@@ -94,7 +101,7 @@ export class MemberProgress {
     this.sentCommit = snapshot.index
   }
 
-  /** Notes that an append with `count` entries was sent. */
+  /** Records that an append with `count` entries was sent. */
   sent(count: number, bytes: number, commit: number): void {
     const last = this.next - 1 + count
     if (this.state === 'replicate') {
@@ -113,7 +120,8 @@ export class MemberProgress {
   }
 
   /**
-   * Notes that the member holds everything up to `index`. @returns whether that was unknown before
+   * Records that the member has persisted all entries up to `index`.
+   * @returns whether this advanced `match`
    */
   acknowledged(index: number): boolean {
     if (index <= this.match) return false
@@ -124,16 +132,17 @@ export class MemberProgress {
   }
 
   /**
-   * Handles a rejected append. Its `prevIndex` was `rejected`; the logs may agree up to `hint`.
+   * Handles a rejected append. `rejected` is that append's `prevIndex`, and `hint` is the highest
+   * index at which the logs may match.
    *
-   * @returns false for an outdated answer
+   * @returns false if the rejection is stale
    */
   rejected(rejected: number, hint: number): boolean {
     if (this.state === 'snapshot') return false
     if (this.state === 'replicate') {
       if (rejected <= this.match) return false
-      // An append between `match` and `next` was lost. Continue after `match`, the last entry known
-      // to be there.
+      // An append between `match` and `next` was lost. Resume after `match`, the last entry that
+      // the member is known to have.
       this.becomeProbe()
       return true
     }
@@ -145,8 +154,8 @@ export class MemberProgress {
   }
 
   /**
-   * Handles a member that lost acknowledged entries to damage: nothing known about its log is valid
-   * any longer.
+   * Resets the progress of a member that has lost acknowledged entries, because nothing known about
+   * its log is valid any longer. Probing restarts at `hint`.
    */
   lost(hint: number): void {
     this.match = 0
@@ -155,6 +164,7 @@ export class MemberProgress {
     this.sentCommit = 0
   }
 
+  /** Asserts the invariants of this progress. `last` is the last index of the leader's log. */
   check(last: number): void {
     assert(this.match < this.next, 'the next entry to send comes after the last acknowledged one')
     assert(this.match <= last, 'a follower has no entries that the leader lacks')

@@ -1,9 +1,23 @@
 /**
- * The consensus core of one node. Its input are ticks, messages and proposals; its output is
- * `ready()`.
+ * The Raft consensus core of one node. It follows etcd-io/raft and Ongaro's dissertation, and
+ * includes PreVote, CheckQuorum, ReadIndex, learners, leadership transfer and single-member
+ * configuration changes.
  *
- * Follows etcd-io/raft and Ongaro's dissertation. Deterministic: the same calls with the same
- * random numbers give the same results. No method waits, reads a clock or accesses a disk.
+ * The core is a deterministic state machine: the same calls with the same random numbers give the
+ * same results. No method waits, reads a clock or accesses a disk, which allows it to be tested in
+ * a simulator. Its inputs are ticks, messages and proposals. Its output is the `Ready` batch from
+ * `ready()`, which tells the runner what to persist, send and apply.
+ *
+ * Invariants:
+ * - Only one batch is outstanding at a time, from `ready()` until `persisted()`.
+ * - Votes and acknowledgements are released only after the state that they depend on is persisted.
+ *   This node's own vote and log entries likewise only count towards a quorum after `persisted()`.
+ * - A configuration change takes effect when it is applied, not when it is appended.
+ * - No message that passes the codec makes `step()` throw. Invalid messages are ignored and
+ *   reported.
+ *
+ * To keep a slow disk from stalling the cluster, `takeAppends()`, `takeCommitted()` and
+ * `takeReadStates()` return the work that doesn't depend on the batch being written.
  */
 import { assert, DpsError } from '../../base/index.js'
 import type { Configuration, ConfigurationChange, NodeId } from './configuration.js'
@@ -47,32 +61,39 @@ import { defectOf } from './validation.js'
 
 /** The outcome of a snapshot transfer that `ready` asked the runner to start. */
 export type SnapshotOutcome =
-  /** The receiver has the whole snapshot. Its acknowledgement follows. */
+  /** The receiver has the whole snapshot, and will acknowledge it. */
   | 'finished'
-  /** The transfer was given up. A newer snapshot may be sent. */
+  /** The transfer was abandoned. A newer snapshot may be sent. */
   | 'failed'
-  /** The transfer was interrupted. It is requested again once the receiver is heard of. */
+  /** The transfer was interrupted. It is resumed once the receiver responds again. */
   | 'interrupted'
 
-/** The values that apply once the current batch is on disk. */
+/** The values that take effect once the current batch has been persisted. */
 interface Batch {
   hardState: HardState
   lastIndex: number
   lastTerm: number
   snapshot: SnapshotMeta | undefined
-  /** Last index handed out to be applied, 0 if none. */
+  /** Index of the last committed entry handed out with this batch, or 0 if there was none. */
   handedOut: number
 }
 
+/**
+ * The Raft state machine of one node, without any I/O. The caller feeds it ticks, messages and
+ * proposals, and carries out the work that `ready()` returns.
+ */
 export class Raft {
   readonly #state: RaftState
-  /** Set between `ready` and `persisted`. Only one batch exists at a time. */
+  /** The outstanding batch, set between `ready` and `persisted`. There is at most one at a time. */
   #batch: Batch | undefined
-  /** The hard state that was last handed out. Invariant: it is on disk or in the current batch. */
+  /** The hard state that was last handed out. It is either on disk or in the current batch. */
   #hardState: HardState
-  /** Role and leader at the last `ready`. A change needs a turn of the runner, which reports it. */
+  /**
+   * The role and leader as of the last `ready`. A change makes `hasReady` true, so that the runner
+   * gets to report it.
+   */
   #reported: { role: Role; leader: NodeId | undefined } = { role: 'follower', leader: undefined }
-  /** Whether the mark of damage is on disk or in the current batch. */
+  /** Whether the log's `damaged` flag is set on disk or in the current batch. */
   #marked: boolean
 
   constructor(init: RaftInit) {
@@ -82,23 +103,27 @@ export class Raft {
     this.#state.check()
   }
 
+  /** This node's Raft ID. */
   get id(): NodeId {
     return this.#state.id
   }
 
+  /** The voters and learners currently in effect on this node. */
   get configuration(): Configuration {
     return this.#state.tracker.configuration
   }
 
+  /** This node's current role: follower, pre-candidate, candidate or leader. */
   get role(): Role {
     return this.#state.role
   }
 
+  /** The current term, which is the highest term that this node has entered. */
   get term(): number {
     return this.#state.term
   }
 
-  /** The leader of this term, if known. */
+  /** The leader of the current term, if known. */
   get leader(): NodeId | undefined {
     return this.#state.leader
   }
@@ -108,18 +133,24 @@ export class Raft {
     return this.#state.log.committed
   }
 
-  /** At the leader: ticks since its last regular heartbeat. At other nodes: ticks since their election timer began. */
+  /**
+   * Ticks since the last regular heartbeat on the leader, or since the election timer was reset on
+   * any other node.
+   */
   get elapsedTicks(): number {
     const { role, heartbeatElapsed, electionElapsed } = this.#state
     return role === 'leader' ? heartbeatElapsed : electionElapsed
   }
 
-  /** See `RaftStatus`. */
+  /** Number of rollbacks of this node detected since startup. See `RaftStatus`. */
   get setBacks(): number {
     return this.#state.setBacks
   }
 
-  /** See `RaftStatus`. */
+  /**
+   * Whether this node has fenced itself because its log diverged from the majority's. See
+   * `RaftStatus`.
+   */
   get diverged(): boolean {
     return this.#state.diverged
   }
@@ -128,25 +159,27 @@ export class Raft {
     return this.#state.healing !== undefined
   }
 
+  /** Index of the first entry that has not been compacted. */
   get firstIndex(): number {
     return this.#state.log.first
   }
 
+  /** Total size, in bytes, of the log entries in memory. */
   get logBytes(): number {
     return this.#state.log.sizeBytes
   }
 
-  /** The snapshot that a stepped message brought, until its batch is persisted. */
+  /** The snapshot received from the leader, if any, until its batch has been persisted. */
   get installing(): SnapshotMeta | undefined {
     return this.#state.log.installing
   }
 
-  /** A copy of the node's state, for status, metrics and tests. */
+  /** Returns a copy of the node's state for status output, metrics and tests. */
   status(): RaftStatus {
     return statusOf(this.#state)
   }
 
-  /** Advances time by one tick. */
+  /** Advances the logical clock by one tick. */
   tick(): void {
     if (this.#state.role === 'leader') tickLeader(this.#state)
     else tickFollower(this.#state)
@@ -154,10 +187,10 @@ export class Raft {
   }
 
   /**
-   * Handles a message from another member. The transport has already checked the sender. No message
-   * that the codec accepts makes this throw.
+   * Handles a message from another member. The transport must already have authenticated the
+   * sender. This never throws for a message that the codec accepts.
    *
-   * @returns what is wrong with the message, if it was ignored because no correct member sends it
+   * @returns the reason if the message was ignored because no correct member would send it
    */
   step(message: Message): string | undefined {
     assert(message.to === this.id, `a message to ${message.to} reached ${this.id}`)
@@ -171,15 +204,18 @@ export class Raft {
   }
 
   /**
-   * @returns whether the message now belongs to this node's term (or is a pre-vote of a later one)
+   * Reconciles this node's term with that of a message, becoming a follower if the message's term
+   * is higher.
+   * @returns whether to process the message, because it is from the current term or is a pre-vote
+   *   for a later one
    */
   #agreeOnTerm(message: Message): boolean {
     const state = this.#state
     const { term, from, type } = message
     if (term > state.term) {
       if (type === 'vote') {
-        // A node that still hears its leader ignores the candidate, unless the leader itself asked
-        // for the election.
+        // A node that still hears from its leader ignores the candidate, unless the leader itself
+        // requested the election.
         if (!message.transfer && heardOfLeader(state)) return false
         if (message.pre) return true
       }
@@ -187,7 +223,8 @@ export class Raft {
       if (type === 'voteReply' && message.pre && message.granted) return true
       const leads = type === 'append' || type === 'heartbeat' || type === 'snapshot'
       state.follow(term, leads ? from : undefined)
-      // Only the leader of a term gets these, so this node has led a term that it has forgotten.
+      // Only a term's leader receives these messages, so this node must have led a term that it no
+      // longer remembers.
       if (type === 'appendReply' || type === 'heartbeatReply' || type === 'readIndex') {
         state.noticeSetBack()
       }
@@ -199,9 +236,9 @@ export class Raft {
   }
 
   /**
-   * Answers a message of an earlier term. Without an answer, a returning node with a higher term
-   * would be stuck: it ignores the leader's messages, and with pre-vote it never makes the leader's
-   * term increase.
+   * Replies to a message from an earlier term. Without a reply, a node that rejoins with a higher
+   * term would be stuck: it ignores the leader's messages, and because of PreVote it never causes
+   * the leader's term to increase.
    */
   #answerLowerTerm(message: Message): void {
     const { from, type } = message
@@ -212,7 +249,10 @@ export class Raft {
     }
   }
 
-  /** @returns as `step` */
+  /**
+   * Routes a message to the handler for its type and this node's role.
+   * @returns the reason if the message was ignored as invalid
+   */
   #dispatch(message: Message): string | undefined {
     const state = this.#state
     switch (message.type) {
@@ -235,12 +275,16 @@ export class Raft {
     return undefined
   }
 
-  /** @returns as `step` */
+  /**
+   * Handles an append, heartbeat or snapshot from a leader.
+   * @returns the reason if the message was ignored as invalid
+   */
   #fromLeader(message: LeaderMessage): string | undefined {
     const state = this.#state
     const { leader, term } = state
     if (leader !== undefined && leader !== message.from) {
-      // A voter has forgotten its vote. The next term ends both leaderships.
+      // Two leaders in one term mean that a voter has lost its vote. Moving to the next term
+      // deposes both.
       state.follow(term + 1, undefined)
       return `term ${term} has another leader, ${leader}`
     }
@@ -253,8 +297,8 @@ export class Raft {
   }
 
   /**
-   * Starts an election at once, with a pre-vote (Ongaro's dissertation, section 9.6). Used at the first start and in
-   * tests.
+   * Starts an election immediately, beginning with a pre-vote (Ongaro's dissertation, section 9.6).
+   * Used on first startup and in tests.
    */
   campaign(): void {
     campaign(this.#state, 'preVote')
@@ -262,13 +306,14 @@ export class Raft {
   }
 
   /**
-   * Appends commands at the leader, all or none. A command is committed when `ready` hands out an
-   * entry with the returned index and term. An entry of another term at that index means that the
-   * command was lost.
+   * Appends commands to the leader's log, either all of them or none. A command is committed when
+   * `ready` hands out an entry with the returned index and term. An entry from another term at that
+   * index means that the command was lost. Nothing is appended if this throws.
    *
-   * @throws NotLeaderError; RESOURCE_EXHAUSTED when too many bytes are uncommitted;
-   * INVALID_ARGUMENT when a command is too large; UNAVAILABLE during a transfer. In all these cases
-   * nothing was appended.
+   * @throws NotLeaderError if this node is not the leader
+   * @throws RESOURCE_EXHAUSTED if too many bytes are uncommitted
+   * @throws INVALID_ARGUMENT if a command is too large
+   * @throws UNAVAILABLE during a leadership transfer
    */
   propose(...commands: Uint8Array[]): Proposed[] {
     const proposed = propose(this.#state, commands)
@@ -277,8 +322,8 @@ export class Raft {
   }
 
   /**
-   * Appends one configuration change. @throws as `propose`, and ABORTED while another change is
-   * under way
+   * Appends one configuration change to the leader's log.
+   * @throws the same errors as `propose`, and ABORTED while another change is in progress
    */
   proposeConfChange(change: ConfigurationChange): Proposed {
     const proposed = proposeChange(this.#state, change)
@@ -287,10 +332,10 @@ export class Raft {
   }
 
   /**
-   * Asks the leader to hand over to `target` (Ongaro's dissertation, section 3.10). This may fail silently: watch the
-   * role and the leader.
+   * Asks the leader to transfer leadership to `target` (Ongaro's dissertation, section 3.10). The
+   * transfer may fail silently, so the caller must watch the role and the leader.
    *
-   * @throws NotLeaderError when no leader is known
+   * @throws NotLeaderError if no leader is known
    */
   transferLeader(target: NodeId): void {
     const state = this.#state
@@ -300,11 +345,14 @@ export class Raft {
   }
 
   /**
-   * Requests the index that a linearizable read must wait for (Ongaro's dissertation, section 6.4). The answer arrives
-   * as a read state, or never if a message is lost or the leader changes. In that case, ask again with another context.
+   * Requests the index that a linearizable read must wait for (ReadIndex; Ongaro's dissertation,
+   * section 6.4). The result arrives as a read state. It never arrives if a message is lost or the
+   * leader changes, in which case the caller must retry with a new context.
    *
-   * @param context unique across nodes and restarts; otherwise an old answer could serve a new read
-   * @throws NotLeaderError if no leader is known; RESOURCE_EXHAUSTED if `readsMax` reads are waiting at the leader
+   * @param context must be unique across nodes and restarts, or a stale reply could serve a new
+   *   read
+   * @throws NotLeaderError if no leader is known
+   * @throws RESOURCE_EXHAUSTED if `readsMax` reads are already pending on the leader
    */
   readIndex(context: string): void {
     const state = this.#state
@@ -316,18 +364,24 @@ export class Raft {
     }
   }
 
-  /** At the leader: tells this member the commit index now, instead of with the next append or tick. */
+  /**
+   * Sends the commit index to a member now, instead of with the next append or tick. Only has an
+   * effect on the leader.
+   */
   announceCommit(id: NodeId): void {
     announceCommit(this.#state, id, this.#state.log.announceable)
   }
 
-  /** Handles a lost connection: messages that were in flight may be lost. */
+  /**
+   * Reports that the connection to a member broke. In-flight messages may have been lost, so the
+   * leader falls back to probing.
+   */
   reportUnreachable(id: NodeId): void {
     const progress = this.#state.tracker.progress.get(id)
     if (progress?.state === 'replicate') progress.becomeProbe()
   }
 
-  /** At the leader: reports how the transfer of a snapshot to this member has ended. */
+  /** Reports the outcome of a snapshot transfer to a member. Only has an effect on the leader. */
   reportSnapshot(id: NodeId, outcome: SnapshotOutcome): void {
     const progress = this.#state.tracker.progress.get(id)
     if (progress?.state !== 'snapshot') return
@@ -337,11 +391,14 @@ export class Raft {
     }
     if (outcome === 'failed') progress.pendingSnapshot = undefined
     progress.becomeProbe()
-    // Wait until the member is heard of again: its acknowledgement, or its reply to a heartbeat.
+    // Pause until the member acknowledges the snapshot or replies to a heartbeat.
     progress.paused = true
   }
 
-  /** Describes a snapshot of the state as applied now, for the runner to take. */
+  /**
+   * Returns the metadata for a snapshot at the current applied index, which the runner can then
+   * take.
+   */
   snapshotMeta(): SnapshotMeta {
     const { log, tracker } = this.#state
     assert(log.installing === undefined, 'no other snapshot is being installed')
@@ -350,45 +407,46 @@ export class Raft {
     return { index: log.applied, term, configuration: tracker.configuration }
   }
 
-  /** The entries that are still in the log and have been applied. */
+  /** Returns the applied entries that have not been compacted yet. */
   appliedEntries(): Entry[] {
     const { log } = this.#state
     return log.slice(log.first, Number.POSITIVE_INFINITY, log.applied)
   }
 
   /**
-   * The lowest index after which the entries are at most `bytes` in size. Shows how far to compact.
+   * Returns the lowest index such that the entries after it total at most `bytes`. Used to decide
+   * how far to compact.
    */
   indexBefore(bytes: number): number {
     return this.#state.log.indexBefore(bytes)
   }
 
   /**
-   * Removes the entries up to `through` from the log. A snapshot with this meta must be durable.
+   * Discards the log entries up to `through`. The snapshot that `snapshot` describes must already
+   * be durable.
    */
   compact(snapshot: SnapshotMeta, through = snapshot.index): void {
     this.#state.log.compact(snapshot, through)
   }
 
   /**
-   * Takes the messages that may be sent while a batch is being written. Entries that were appended
-   * after that batch are sent with the next one. The leader's own disk can't have them earlier
-   * either, and this way each follower receives, writes and acknowledges them in the same groups as
-   * the leader.
+   * Takes the messages that may be sent while a batch is being written. Entries appended after that
+   * batch are held back until the next one. The leader can't persist them any earlier either, and
+   * this way each follower receives, writes and acknowledges them in the same groups as the leader.
    */
   takeAppends(): Message[] {
     const { log, leadership } = this.#state
-    // During a transfer everything is sent at once: the target needs the whole log, and the slow
-    // disk here may be the reason for the transfer.
+    // During a leadership transfer, everything is sent immediately. The target needs the whole log,
+    // and a slow local disk may be the reason for the transfer.
     const waits = this.#batch !== undefined && leadership?.transferee === undefined
     replicate(this.#state, waits ? Math.min(log.last, this.#batch!.lastIndex) : log.last)
     return this.#state.appends.splice(0)
   }
 
   /**
-   * Takes committed entries that may be applied while a batch is being written, because the log on
-   * disk already holds them. Configuration entries wait for `ready`, which persists their commit
-   * index first.
+   * Takes the committed entries that may be applied while a batch is being written, because they
+   * are already on disk. Configuration entries wait for `ready`, which persists their commit index
+   * first.
    */
   takeCommitted(): Entry[] {
     // The entries that the batch handed out must be applied first.
@@ -396,7 +454,7 @@ export class Raft {
     return this.#state.log.takeStableCommands(this.#state.settings.applyBytesMax)
   }
 
-  /** Takes the confirmed reads. They never wait for the disk. */
+  /** Takes the confirmed ReadIndex results, which never have to wait for the disk. */
   takeReadStates(): ReadState[] {
     return this.#state.readStates.splice(0)
   }
@@ -418,7 +476,10 @@ export class Raft {
     )
   }
 
-  /** Takes the work that is due. Must not be called again before `persisted` (or `advance`). */
+  /**
+   * Returns the next batch of work to persist, send and apply. Must not be called again until
+   * `persisted` (or `advance`) has been called.
+   */
   ready(): Ready {
     assert(this.#batch === undefined, 'one batch at a time')
     const state = this.#state
@@ -431,8 +492,8 @@ export class Raft {
     const committed = log.takeApplicable(state.settings.applyBytesMax)
     const voted = hardState !== undefined && this.#isPromise(hardState)
     const marks = this.#marked !== this.#isHealing
-    // A member that is told of its removal may leave. So the commit index must be on disk first:
-    // otherwise this node might need that member's vote after a restart to learn of the removal.
+    // A member that learns of its removal may leave, so the commit index must be persisted first.
+    // Otherwise, after a restart, this node might need that member's vote to learn of the removal.
     const changes = committed.some(({ kind }) => kind === 'config')
     if (changes) hardState ??= this.#currentHardState()
     this.#hardState = hardState ?? this.#hardState
@@ -461,7 +522,7 @@ export class Raft {
     }
   }
 
-  /** Notes that the batch of the last `ready` is on disk. */
+  /** Notifies the core that the batch from the last `ready` has been persisted. */
   persisted(): void {
     const batch = this.#batch
     assert(batch !== undefined, 'persisted() needs a batch from ready()')
@@ -479,8 +540,8 @@ export class Raft {
   }
 
   /**
-   * Notes that the state machine has applied everything up to `index`. Configuration changes take
-   * effect now.
+   * Notifies the core that the state machine has applied all entries up to `index`. Configuration
+   * changes among them take effect now.
    */
   applied(index: number): void {
     const state = this.#state
@@ -488,7 +549,9 @@ export class Raft {
     state.check()
   }
 
-  /** Notes that all work of the last `ready` is done: persisted, sent and applied. */
+  /**
+   * Notifies the core that the batch from the last `ready` has been persisted, sent and applied.
+   */
   advance(): void {
     const handedOut = this.#batch?.handedOut ?? 0
     this.persisted()
@@ -511,8 +574,8 @@ export class Raft {
   }
 
   /**
-   * Whether other members may rely on the difference between this hard state and the last one. They
-   * rely on term and vote; the commit index is only a hint.
+   * Checks whether the term or vote differs from the last hard state. Other members rely on those
+   * two, whereas the commit index is only a hint.
    */
   #isPromise({ term, vote }: HardState): boolean {
     return term !== this.#hardState.term || vote !== this.#hardState.vote
@@ -525,8 +588,8 @@ export class Raft {
 }
 
 /**
- * Drops each acknowledgement that the next one includes, so that the appends of one batch are
- * answered once.
+ * Drops each acknowledgement that the next one supersedes, so that all appends in a batch get a
+ * single reply.
  */
 function latestReplies(messages: Message[]): Message[] {
   return messages.filter((message, at) => {

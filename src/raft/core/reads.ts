@@ -5,7 +5,7 @@ interface PendingRead {
   from: NodeId
   /** The commit index when the read's round started. */
   index: number
-  /** 0 until the read's round starts. */
+  /** The heartbeat round that will confirm this read, or 0 until that round starts. */
   round: number
 }
 
@@ -16,37 +16,41 @@ export interface ConfirmedRead {
 }
 
 /**
- * Reads that wait at a leader (read-index; Ongaro's dissertation, section 6.4). All reads that
- * arrive between two rounds share one round of heartbeats. The answers of a majority prove that no
- * newer leader had been elected when the reads arrived. This doesn't depend on clocks.
+ * The ReadIndex requests pending on a leader (Ongaro's dissertation, section 6.4). All reads that
+ * arrive between two rounds share one round of heartbeats. Replies from a majority prove that no
+ * newer leader had been elected when the reads arrived, without relying on clocks.
  */
 export class Reads {
-  /** Ascending by round; reads without a round are last. */
+  /** The pending reads in ascending order of round. Reads without a round come last. */
   #pending: PendingRead[] = []
   /** Number of rounds started. Confirming a round also confirms all earlier ones. */
   #round = 0
   #waiting = 0
 
+  /** Number of the most recently started round, or 0 before the first. */
   get round(): number {
     return this.#round
   }
 
+  /** Number of reads that have not been confirmed yet. */
   get size(): number {
     return this.#pending.length
   }
 
+  /** Whether any reads are waiting for a round to start. */
   get hasWaiting(): boolean {
     return this.#waiting > 0
   }
 
+  /** Queues a read from the member `from` for the next round. */
   add(context: string, from: NodeId): void {
     this.#pending.push({ context, from, index: 0, round: 0 })
     this.#waiting++
   }
 
   /**
-   * Starts a round for all reads that wait for one. `commit` must be an index that this leader
-   * committed in its own term.
+   * Starts a round for all waiting reads, and returns its number. `commit` must be an index that
+   * this leader committed in its own term.
    */
   startRound(commit: number): number {
     this.#round++
@@ -58,6 +62,7 @@ export class Reads {
     return this.#round
   }
 
+  /** Removes and returns the reads of all rounds up to and including `round`. */
   confirm(round: number): ConfirmedRead[] {
     let count = 0
     for (const read of this.#pending) {

@@ -1,4 +1,6 @@
-/** Sends the leader's log to the other members, and decides which entries are committed. */
+/**
+ * Log replication: sends the leader's entries to the other members, and advances the commit index.
+ */
 import { assert } from '../../base/index.js'
 import type { NodeId } from './configuration.js'
 import type { RaftState } from './node-state.js'
@@ -6,8 +8,8 @@ import type { MemberProgress } from './progress.js'
 import { entryBytes, type MessageBody } from './types.js'
 
 /**
- * Prepares the appends that are due to each member. Runs when messages are taken, so that
- * everything proposed or acknowledged since the last time shares one append per member.
+ * Queues the appends that are due for each member. This runs when the runner takes messages, so
+ * that everything proposed or acknowledged since the last time shares one append per member.
  *
  * @param through index of the last entry that may be sent
  */
@@ -28,7 +30,11 @@ export function replicate(state: RaftState, through: number): void {
   }
 }
 
-/** @returns whether a message was sent. An empty append is sent only if it is `due`. */
+/**
+ * Sends one append to a member, or a snapshot if the entries it needs have been compacted. An empty
+ * append is only sent if it is `due`.
+ * @returns whether a message was sent
+ */
 function sendAppend(
   state: RaftState,
   to: NodeId,
@@ -41,14 +47,14 @@ function sendAppend(
   const prevIndex = progress.next - 1
   const prevTerm = log.term(prevIndex)
   if (prevTerm === undefined) return sendSnapshot(state, to, progress)
-  // A member that answers heartbeats but no appends gets an empty append even if its window is full.
-  // The answer shows which messages were lost.
+  // A member that replies to heartbeats but not to appends gets an empty append even if its window
+  // is full. The reply reveals which messages were lost.
   const { next, inflights } = progress
   const entries = inflights.full ? [] : log.slice(next, settings.appendBytesMax, through)
   if (entries.length === 0 && !due) return false
   let bytes = 0
   for (const entry of entries) bytes += entryBytes(entry)
-  // A member that is behind needs the commit index. So does one that gets a configuration change,
+  // A lagging member needs the commit index. So does a member that receives a configuration change,
   // because it accepts only one uncommitted change.
   const announces =
     due ||
@@ -64,7 +70,7 @@ function sendAppend(
 }
 
 function sendSnapshot(state: RaftState, to: NodeId, progress: MemberProgress): boolean {
-  // An offline member can't receive a snapshot, and a started transfer would prevent sending a
+  // An offline member can't receive a snapshot, and starting a transfer now would prevent sending a
   // newer one later.
   if (!progress.recentActive) return false
   const { snapshot } = state.log
@@ -74,20 +80,28 @@ function sendSnapshot(state: RaftState, to: NodeId, progress: MemberProgress): b
   return true
 }
 
-/** Requests the same snapshot again, so that its transfer continues where it was interrupted. */
+/**
+ * Asks the runner to send the pending snapshot again, so that its transfer resumes where it was
+ * interrupted.
+ */
 export function resumeSnapshot(state: RaftState, to: NodeId, progress: MemberProgress): void {
   assert(progress.pendingSnapshot !== undefined, 'a snapshot is being sent')
   progress.interrupted = false
   state.send(to, { type: 'snapshot', snapshot: progress.pendingSnapshot })
 }
 
+/**
+ * Sends a heartbeat to every other member. If reads are pending, the heartbeat carries the latest
+ * read round.
+ */
 export function sendHeartbeats(state: RaftState): void {
   const { tracker, leadership, log } = state
   assert(leadership !== undefined, 'only a leader sends heartbeats')
   const round = leadership.reads.size > 0 ? leadership.reads.round : 0
   for (const id of tracker.others(state.id)) {
     const progress = tracker.progress.get(id)!
-    // At most the index that the member is known to hold: its later entries may be of other leaders.
+    // Cap the commit index at `match`, because the member's later entries may come from other
+    // leaders.
     const commit = Math.min(progress.match, log.announceable)
     const heartbeat = heartbeatFor(state, progress, commit, round)
     state.send(id, heartbeat)
@@ -95,7 +109,10 @@ export function sendHeartbeats(state: RaftState): void {
   }
 }
 
-/** A heartbeat that lets the member check that it still has what it has acknowledged. */
+/**
+ * Builds a heartbeat that includes the member's last acknowledged entry, so that the member can
+ * verify that it still has it.
+ */
 export function heartbeatFor(
   { log }: RaftState,
   { match }: MemberProgress,
@@ -104,14 +121,15 @@ export function heartbeatFor(
 ): MessageBody & { type: 'heartbeat' } {
   if (match === 0) return { type: 'heartbeat', commit, round }
   const held = log.idAt(match)
-  // Without the term, a member that was set back could commit entries that were replaced since.
+  // If the entry's term is unknown, a member that was rolled back could commit entries that have
+  // since been replaced.
   return { type: 'heartbeat', commit: held.term === 0 ? 0 : commit, round, held }
 }
 
 /**
- * Commits the entries that are on a majority's disks, if the last one is of this term. An entry of
- * an earlier term could still be replaced although a majority holds it (Raft paper, figure 8); it
- * is committed together with a later entry of this term.
+ * Commits the entries that a majority has persisted, provided that the last of them is from the
+ * current term. An entry from an earlier term can still be overwritten even if a majority holds it
+ * (Raft paper, figure 8), so it is only committed together with a later entry from this term.
  */
 export function commitAgreed(state: RaftState): void {
   const { leadership, log, tracker } = state
@@ -127,8 +145,8 @@ export function commitAgreed(state: RaftState): void {
 }
 
 /**
- * Whether this leader has committed an entry of its own term. Before that, it can't know how far
- * its predecessors had committed.
+ * Checks whether this leader has committed an entry in its own term. Until then, it can't know how
+ * far its predecessors had committed.
  */
 export function hasCommittedInTerm(state: RaftState): boolean {
   return state.log.matches(state.log.committed, state.term)
@@ -143,6 +161,10 @@ function startReads(state: RaftState): void {
   confirmReads(state)
 }
 
+/**
+ * Completes the reads whose heartbeat round a majority has confirmed. Local reads become read
+ * states, and reads from other members get a reply.
+ */
 export function confirmReads(state: RaftState): void {
   const { leadership, tracker } = state
   assert(leadership !== undefined, 'only a leader confirms reads')
@@ -155,7 +177,10 @@ export function confirmReads(state: RaftState): void {
   }
 }
 
-/** Sends the commit index to a member that waits for the entry at `index`, unless it has been told. */
+/**
+ * Schedules an append that tells a member that `index` is committed, unless that has already been
+ * sent.
+ */
 export function announceCommit({ tracker }: RaftState, id: NodeId, index: number): void {
   const progress = tracker.progress.get(id)
   if (progress !== undefined && progress.sentCommit < index) progress.appendDue = true

@@ -2,28 +2,30 @@ import { DpsError, type Random } from '../../base/index.js'
 import type { NodeId } from './configuration.js'
 import type { Entry, HardState, SnapshotMeta } from './types.js'
 
-/** The state that was on disk at the start. */
+/** The persisted state from which a node starts. */
 export interface RaftStart {
   hardState: HardState
   /**
-   * The newest snapshot. Index 0 and term 0: the boot configuration, which is the same on every
-   * node.
+   * The latest snapshot. If its index and term are 0, it holds the boot configuration, which is the
+   * same on every node.
    */
   snapshot: SnapshotMeta
   /**
-   * All entries on disk, in order. Either empty, or they reach at least to the snapshot's index.
+   * All persisted entries, in order. If there are any, they extend at least to the snapshot's
+   * index.
    */
   entries: Entry[]
   /**
-   * Last index that the state machine has applied, as it recorded itself. At least the snapshot's
+   * The last applied index, as recorded by the state machine itself. It is at least the snapshot's
    * index.
    */
   applied: number
   /**
-   * Set when the log was found to be damaged but the hard state was not. This node may have lost
-   * entries that it acknowledged. So it doesn't lead, and its votes count as `uncompared`, until
-   * its log holds everything that a leader's log held after this start. Must be a value that was
-   * never used before, so that an old answer can't end the healing.
+   * A token that starts the node in healing mode. Set it when the log is damaged but the hard state
+   * is intact. The node may have lost entries that it acknowledged, so it doesn't become leader,
+   * and its votes count as `uncompared`, until its log holds everything that a leader's log held
+   * after this start. The token must never have been used before, so that a stale reply can't end
+   * the healing.
    */
   healing?: string
 }
@@ -31,44 +33,67 @@ export interface RaftStart {
 export interface RaftInit {
   id: NodeId
   start: RaftStart
-  /** True if this node has stepped aside before: see `RaftStatus.diverged`. @default false */
+  /**
+   * Whether this node fenced itself in an earlier run. See `RaftStatus.diverged`.
+   * @default false
+   */
   diverged?: boolean
-  /** Source of the randomness in election timeouts. */
+  /** Source of randomness for election timeouts. */
   random: Pick<Random, 'next'>
-  /** Ticks without a leader before an election; each wait is drawn from [n, 2n). */
+  /** The base election timeout, in ticks. Each actual timeout is chosen at random from [n, 2n). */
   electionTicks: number
   /**
-   * Ticks between heartbeats. Should be far below `electionTicks`, or a few lost heartbeats cause
-   * an election.
+   * The heartbeat interval, in ticks. It should be far below `electionTicks`, or a few lost
+   * heartbeats will cause an election.
    */
   heartbeatTicks: number
-  /** Largest command. While it is being sent, heartbeats wait. @default 1 MiB */
+  /**
+   * Maximum size of one command, in bytes. Heartbeats are delayed while a command is being sent.
+   * @default 1 MiB
+   */
   entryBytesMax?: number
-  /** Most bytes of entries in one append; a larger single entry is sent alone. @default 1 MiB */
+  /**
+   * Maximum total size, in bytes, of the entries in one append. A single larger entry is sent on
+   * its own.
+   * @default 1 MiB
+   */
   appendBytesMax?: number
-  /** Most appends sent to one follower and not yet answered. @default 256 */
+  /**
+   * Maximum number of unacknowledged appends per follower.
+   * @default 256
+   */
   inflightMessagesMax?: number
-  /** Most bytes sent to one follower and not yet answered. @default 8 MiB */
+  /**
+   * Maximum total size, in bytes, of the unacknowledged appends per follower.
+   * @default 8 MiB
+   */
   inflightBytesMax?: number
   /**
-   * Most bytes proposed and not yet committed; above this, proposals are refused. @default 64 MiB
+   * Maximum total size, in bytes, of the uncommitted entries. Proposals beyond this limit are
+   * rejected.
+   * @default 64 MiB
    */
   uncommittedBytesMax?: number
   /**
-   * Most bytes of committed entries in one `ready`, so that applying them can't block for long.
+   * Maximum total size, in bytes, of the committed entries in one `ready`, so that applying them
+   * can't block for long.
    * @default 4 MiB
    */
   applyBytesMax?: number
-  /** Most reads that wait at the leader for their confirmation. @default 65536 */
+  /**
+   * Maximum number of reads awaiting confirmation on the leader.
+   * @default 65536
+   */
   readsMax?: number
   /**
-   * Ticks between appends that are sent only to announce a newer commit index. Usually the next
-   * append announces it, and heartbeats do too. @default 0: announce it at once
+   * Minimum number of ticks between appends that are sent solely to announce a new commit index.
+   * Usually the next regular append or heartbeat announces it.
+   * @default 0: announce it immediately
    */
   announceTicks?: number
   /**
-   * Between two announcements, an append carries a newer commit index only after this many bytes of
-   * entries were sent without one. Followers then apply a stream of small entries in groups.
+   * Number of entry bytes that may be sent before a regular append carries a new commit index. This
+   * lets followers apply a stream of small entries in batches.
    * @default 0: every append carries it
    */
   announceBytes?: number
@@ -90,7 +115,10 @@ const DEFAULTS = {
   announceBytes: 0,
 }
 
-/** @throws INVALID_ARGUMENT that names the invalid setting */
+/**
+ * Fills in the defaults and validates the settings.
+ * @throws INVALID_ARGUMENT if a setting is invalid. The message includes its name
+ */
 export function settingsOf(init: RaftInit): RaftSettings {
   const settings: RaftSettings = {
     electionTicks: init.electionTicks,

@@ -7,7 +7,7 @@ export interface MemberStatus {
   match: number
   next: number
   state: ProgressState
-  /** Whether the member was heard of since the last quorum check. */
+  /** Whether the member has responded since the last quorum check. */
   recentActive: boolean
   inflightBytes: number
 }
@@ -25,33 +25,39 @@ export interface RaftStatus {
   stable: number
   committed: number
   applied: number
-  /** Memory that the log uses. Compact the log when this grows. */
+  /** Size of the in-memory log, in bytes. The log should be compacted when this grows large. */
   logBytes: number
   snapshotIndex: number
-  /** True while the log is damaged: the node can't lead, and its votes count as `uncompared`. */
+  /**
+   * Whether the node is recovering a damaged log. Until it has, it can't become leader and its
+   * votes count as `uncompared`.
+   */
   healing: boolean
   /**
-   * How often since the start a peer has shown that this node had forgotten entries. It is then
-   * `healing`.
+   * Number of times since startup that a peer has revealed that this node lost entries in a
+   * rollback. The node then starts `healing`.
    */
   setBacks: number
   /**
-   * The leader that this node refuses, because their logs contradict each other. It is not known yet
-   * which of the two has the majority on its side.
+   * The leader that this node rejects because their logs conflict. It is not yet known which of the
+   * two the majority agrees with.
    */
   conflictWith: NodeId | undefined
   /**
-   * True when a majority has committed other entries than this node. It has stepped aside: it keeps
-   * its log and state, and ignores all messages.
+   * Whether a majority has committed entries that conflict with this node's. The node has then
+   * fenced itself: it keeps its log and state, but ignores all messages.
    */
   diverged: boolean
-  /** Set only at a leader. */
+  /** The target of a leadership transfer in progress. Only set on the leader. */
   transferee: NodeId | undefined
   uncommittedBytes: number
-  /** At a leader: every member, including the leader. Otherwise empty. */
+  /**
+   * The replication progress of every member, including the leader itself. Empty on other nodes.
+   */
   members: Map<NodeId, MemberStatus>
 }
 
+/** Returns a point-in-time copy of a node's state for status output, metrics and tests. */
 export function statusOf(state: RaftState): RaftStatus {
   const { id, role, term, vote, leader, log, tracker, leadership } = state
   const members = new Map<NodeId, MemberStatus>()

@@ -7,8 +7,9 @@ import type { RaftSettings } from './settings.js'
 export type VoteResult = 'won' | 'lost' | 'pending'
 
 /**
- * An answer to a candidate. A voter with a damaged log grants its vote as `uncompared`: its term
- * and its earlier votes are on disk, but it may have lost entries that it acknowledged.
+ * A voter's response to a candidate. A voter with a damaged log grants its vote as `uncompared`:
+ * its term and earlier votes are intact, but it may have lost entries that it acknowledged, so it
+ * can't compare logs.
  */
 export type Vote = 'compared' | 'uncompared' | 'refused'
 
@@ -17,17 +18,18 @@ function quorumOf({ voters }: Configuration): number {
 }
 
 /**
- * The configuration, the votes of the current campaign and, at a leader, the progress of every
- * member.
+ * Tracks the configuration, the votes of the current campaign and, on the leader, each member's
+ * replication progress.
  */
 export class Tracker {
-  /** The configuration at the highest applied index (or of the snapshot being installed). */
+  /** The configuration as of the applied index, or that of the snapshot being installed. */
   configuration: Configuration
   /**
-   * Invariant: at a leader it has exactly the members, including the leader; otherwise it is empty.
+   * The replication progress of each member. On the leader, it covers exactly the current members,
+   * including the leader itself. On other nodes, it is empty.
    */
   readonly progress = new Map<NodeId, MemberProgress>()
-  /** Answers in the current campaign. Only the first answer of each voter counts. */
+  /** The votes received in the current campaign. Only each voter's first response counts. */
   readonly #votes = new Map<NodeId, Vote>()
   readonly #settings: RaftSettings
 
@@ -36,21 +38,26 @@ export class Tracker {
     this.#settings = settings
   }
 
+  /** Checks whether a node is a voter in the current configuration. */
   isVoter(id: NodeId): boolean {
     return this.configuration.voters.includes(id)
   }
 
+  /** Number of voters that form a majority in the current configuration. */
   get quorum(): number {
     return quorumOf(this.configuration)
   }
 
-  /** All members except `self`, voters first: the order in which messages are sent. */
+  /** Yields all members except `self`, voters first. Messages are sent in this order. */
   *others(self: NodeId): Iterable<NodeId> {
     for (const id of this.configuration.voters) if (id !== self) yield id
     for (const id of this.configuration.learners) if (id !== self) yield id
   }
 
-  /** Starts to track all members. Each one is first probed at the end of the leader's log. */
+  /**
+   * Starts tracking the progress of all members. Each is first probed at the end of the leader's
+   * log.
+   */
   startTracking(self: NodeId, last: number): void {
     this.progress.clear()
     const { voters, learners } = this.configuration
@@ -59,6 +66,7 @@ export class Tracker {
     this.progress.get(self)!.state = 'replicate'
   }
 
+  /** Discards the progress of all members, which only a leader needs. */
   stopTracking(): void {
     this.progress.clear()
   }
@@ -68,8 +76,8 @@ export class Tracker {
   }
 
   /**
-   * Applies a configuration change. `last` is the end of the log; a leader starts to probe a new
-   * member there.
+   * Applies a configuration change. On the leader, a new member is first probed at `last`, the end
+   * of the log.
    */
   change(change: ConfigurationChange, leading: boolean, last: number): void {
     this.configuration = changeConfiguration(this.configuration, change)
@@ -78,28 +86,30 @@ export class Tracker {
     if (change.kind === 'remove') this.progress.delete(id)
     else if (!this.progress.has(id)) {
       const progress = this.#newProgress(last + 1)
-      // Without this, the next quorum check would count a new member as lost.
+      // Otherwise, the next quorum check would count the new member as inactive.
       progress.recentActive = true
       this.progress.set(id, progress)
     }
   }
 
+  /** Clears the vote tally for a new campaign. */
   resetVotes(): void {
     this.#votes.clear()
   }
 
+  /** Records a voter's response, unless that voter has already responded in this campaign. */
   recordVote(id: NodeId, vote: Vote): void {
     if (!this.#votes.has(id)) this.#votes.set(id, vote)
   }
 
   /**
-   * Counts the votes of a campaign. A majority of votes makes the candidate the only leader of the
-   * term. The compared votes prove that its log holds every committed entry: at least one of them
-   * must be in every majority that can have committed an entry. See
+   * Tallies the votes of a campaign. A majority of votes makes the candidate the only leader of the
+   * term. The compared votes prove that its log holds every committed entry, so every majority that
+   * could have committed an entry must include at least one of them. See
    * docs/decisions/0031-votes-of-damaged-logs.md.
    *
-   * @param pending the configuration after a change that is in the candidate's log but not in
-   * effect here; other members may already decide by it
+   * @param pending the configuration after a change that is in the candidate's log but not yet in
+   *   effect here. Other members may already be using it
    */
   voteResult(pending: Configuration = this.configuration): VoteResult {
     const wins = (unanswered: Vote) => {
@@ -120,7 +130,7 @@ export class Tracker {
     return wins('compared') ? 'pending' : 'lost'
   }
 
-  /** The highest value that a majority of the voters has reached. */
+  /** Returns the highest value that a majority of the voters have reached. */
   #agreed(value: (progress: MemberProgress) => number): number {
     const values = this.configuration.voters.map((id) => {
       const progress = this.progress.get(id)
@@ -130,17 +140,20 @@ export class Tracker {
     return values[this.quorum - 1]!
   }
 
-  /** Highest index that is on a majority's disks. */
+  /** Returns the highest index that a majority of the voters have persisted. */
   agreedMatch(): number {
     return this.#agreed((progress) => progress.match)
   }
 
-  /** Highest read round that a majority confirmed. */
+  /** Returns the highest read round that a majority of the voters have confirmed. */
   agreedRound(): number {
     return this.#agreed((progress) => progress.confirmedRound)
   }
 
-  /** Whether a majority was heard of since the last call. Each call starts a new period. */
+  /**
+   * Checks whether a majority of the voters have responded since the last call (CheckQuorum), and
+   * resets their activity flags.
+   */
   quorumActive(self: NodeId): boolean {
     let active = 0
     for (const [id, progress] of this.progress) {

@@ -1,10 +1,11 @@
 /**
- * The data types of the consensus core. Terms and indexes are safe integers. Index 0 is the boot
- * configuration and the first entry has index 1. Term 0 is the time before any election.
+ * The data types of the consensus core. Terms and indexes are safe integers. Index 0 stands for the
+ * boot configuration, and the first entry has index 1. Term 0 is the period before the first
+ * election.
  */
 import type { Configuration, ConfigurationChange, NodeId } from './configuration.js'
 
-/** One position of the replicated log. Entries with the same index and term are identical. */
+/** An entry in the replicated log. Entries with the same index and term are identical. */
 export type Entry = CommandEntry | NoopEntry | ConfigurationEntry
 
 export interface CommandEntry {
@@ -15,7 +16,10 @@ export interface CommandEntry {
   data: Uint8Array
 }
 
-/** The first entry of each new leader; committing it also commits the entries of earlier terms. */
+/**
+ * The first entry that each new leader appends. Committing it also commits the entries of earlier
+ * terms.
+ */
 export interface NoopEntry {
   kind: 'noop'
   index: number
@@ -30,12 +34,15 @@ export interface ConfigurationEntry {
 }
 
 /**
- * Counted for each entry in addition to its payload, so that the number of empty entries is limited
- * too.
+ * Overhead, in bytes, added to each entry's payload size, so that byte limits also bound the number
+ * of empty entries.
  */
 const ENTRY_OVERHEAD_BYTES = 32
 
-/** Size of an entry in bytes, with a fixed overhead. The limits for batches and for messages in flight count it. */
+/**
+ * Returns the size of an entry in bytes, including a fixed overhead. The limits on batches and
+ * in-flight messages use this size.
+ */
 export function entryBytes(entry: Entry): number {
   if (entry.kind === 'command') return entry.data.byteLength + ENTRY_OVERHEAD_BYTES
   if (entry.kind === 'noop') return ENTRY_OVERHEAD_BYTES
@@ -43,28 +50,37 @@ export function entryBytes(entry: Entry): number {
 }
 
 /**
- * Names an entry in a message. Index and term are enough while no disk is set back. A leader that
- * was set back gives them to a second entry, and only the checksum tells the two apart.
+ * Identifies a log entry in a message. Index and term suffice unless a disk is rolled back. A
+ * leader that was rolled back can assign them to a second entry, and then only the checksum tells
+ * the two apart.
  */
 export interface EntryId {
   index: number
-  /** 0 when the sender's log no longer has the entry. */
+  /** The entry's term, or 0 if the sender's log no longer has the entry. */
   term: number
-  /** Of the entry's data; for a noop, of the last other entry before it. 0 when it is unknown. */
+  /**
+   * Checksum of the entry's data, or 0 if it is unknown. A no-op uses the checksum of the closest
+   * preceding entry that is not a no-op.
+   */
   checksum: number
 }
 
-/** The data besides the log that must survive a crash. It is stored as one record. */
+/** The state other than the log that must survive a crash. It is stored as a single record. */
 export interface HardState {
   /** Highest term seen. Never decreases. */
   term: number
-  /** The node that this node voted for in `term`. Once set, it doesn't change within the term. */
+  /**
+   * The candidate that this node voted for in `term`. Once set, it doesn't change within the term.
+   */
   vote: NodeId | undefined
-  /** Entries up to here are committed; more may be. Never decreases. */
+  /**
+   * The commit index, which never decreases. It is a lower bound: later entries may be committed
+   * too.
+   */
   commit: number
 }
 
-/** Describes a snapshot of the state, without its bytes, which the core never handles. */
+/** The metadata of a snapshot. The core never handles the snapshot's data. */
 export interface SnapshotMeta {
   index: number
   term: number
@@ -78,17 +94,18 @@ export interface Envelope {
   from: NodeId
   to: NodeId
   /**
-   * The sender's term. Pre-votes and granted pre-votes carry the term that the campaign would
-   * start.
+   * The sender's term. Pre-vote requests and granted pre-votes carry the term that the campaign
+   * would start.
    */
   term: number
 }
 
 export type MessageBody =
   /**
-   * Asks for a vote. `pre`: only asks whether the receiver would vote, and changes nothing there.
-   * `transfer`: the leader asked for this election. `commit`: the candidate's commit index, and
-   * `commitTerm` the term of that entry; 0 when it can't tell.
+   * Requests a vote (RequestVote). With `pre`, it only asks whether the receiver would vote,
+   * without changing the receiver's state. `transfer` means that the leader requested this
+   * election. `commit` and `commitTerm` are the candidate's commit index and that entry's term, or
+   * 0 if they are unknown.
    */
   | {
       type: 'vote'
@@ -100,13 +117,19 @@ export type MessageBody =
       commitTerm: number
     }
   /**
-   * `compared`: false when the voter's log is damaged, so that it could not compare it with the
-   * candidate's.
+   * Grants a vote. `compared` is false if the voter's log is damaged, so that it could not be
+   * compared with the candidate's.
    */
   | { type: 'voteReply'; pre: boolean; granted: true; compared: boolean }
-  /** `commit`, `commitTerm`: those of the voter, as in a request. */
+  /**
+   * Rejects a vote request. `commit` and `commitTerm` are the voter's commit index and that entry's
+   * term.
+   */
   | { type: 'voteReply'; pre: boolean; granted: false; commit: number; commitTerm: number }
-  /** `prevChecksum`: as in an `EntryId`. */
+  /**
+   * Replicates entries (AppendEntries). `prevChecksum` is the checksum of the entry at `prevIndex`,
+   * as defined by `EntryId`.
+   */
   | {
       type: 'append'
       prevIndex: number
@@ -115,12 +138,12 @@ export type MessageBody =
       entries: Entry[]
       commit: number
     }
-  /** The sender's log on disk holds the leader's entries up to `index`. */
+  /** Acknowledges that the sender has persisted the leader's entries up to `index`. */
   | { type: 'appendReply'; rejected: false; index: number }
   /**
-   * The log doesn't match the append whose `prevIndex` was `index`. The logs can't agree above
-   * `hintIndex`, where the sender's log has the term `hintTerm` (0: unknown). `lost`: the log was
-   * damaged and earlier acknowledgements are no longer valid.
+   * Rejects the append whose `prevIndex` was `index`, because the logs don't match. They can't
+   * match above `hintIndex`, where the sender's log has the term `hintTerm` (0 if unknown). `lost`
+   * means that the sender's log was damaged, so its earlier acknowledgements are no longer valid.
    */
   | {
       type: 'appendReply'
@@ -131,71 +154,85 @@ export type MessageBody =
       lost: boolean
     }
   /**
-   * `round`: the read round that the reply will confirm; 0 for none. `held`: the last entry that
-   * the receiver has acknowledged.
+   * A heartbeat from the leader. `round` is the read round that the reply will confirm, or 0 for
+   * none. `held` is the last entry that the receiver has acknowledged.
    */
   | { type: 'heartbeat'; commit: number; round: number; held?: EntryId }
   /**
-   * `held`: the sender's last entry, if this leader wrote it. With `conflict`, the sender refuses
-   * this leader, and `held` is the entry in which their logs differ.
+   * A reply to a heartbeat. `held` is the sender's last entry, if this leader wrote it. If
+   * `conflict` is set, the sender rejects this leader, and `held` is the entry at which their logs
+   * differ.
    */
   | { type: 'heartbeatReply'; round: number; held?: EntryId; conflict?: true }
-  /** The receiver steps this message only after it has all bytes of the snapshot. */
+  /**
+   * Installs a snapshot (InstallSnapshot). The receiver passes this message to its core only after
+   * it has all of the snapshot's data.
+   */
   | { type: 'snapshot'; snapshot: SnapshotMeta }
-  /** Tells the receiver to campaign at once, because the leader hands over to it. */
+  /**
+   * Tells the receiver to campaign immediately, because the leader is transferring leadership to
+   * it.
+   */
   | { type: 'timeoutNow' }
   | { type: 'transfer'; target: NodeId }
-  /** `heal`: asks for the leader's last index instead of its commit index. */
+  /**
+   * Requests a read index from the leader. With `heal`, it requests the leader's last index instead
+   * of its commit index.
+   */
   | { type: 'readIndex'; context: string; heal: boolean }
   | { type: 'readIndexReply'; context: string; heal: boolean; index: number }
-  /** Carries only the term: the answer to a message of an earlier one. */
+  /** The reply to a message from an earlier term. It carries only the sender's current term. */
   | { type: 'termNotice' }
 
 export type Message = Envelope & MessageBody
 
-/** A confirmed read: it may be served from a state that has applied `index`. */
+/** A confirmed linearizable read. It may be served once the state machine has applied `index`. */
 export interface ReadState {
   context: string
   index: number
 }
 
 /**
- * Work for the runner, in this order: send `appends`; persist `hardState`, `snapshot` and `entries`
- * in one batch (synced if `mustSync`); send `promises`; apply `committed`; call `advance`.
+ * A batch of work that the runner must perform in this order: send `appends`; persist `hardState`,
+ * `snapshot` and `entries` in one write (synced if `mustSync`); send `promises`; apply `committed`;
+ * call `advance`.
  */
 export interface Ready {
-  /** Set when it changed. */
+  /** The hard state to persist, or undefined if it is unchanged. */
   hardState: HardState | undefined
-  /** To install before `entries`. Replaces the state and the whole log. */
+  /** A snapshot to install before `entries`. It replaces the state and the entire log. */
   snapshot: SnapshotMeta | undefined
   /**
-   * To persist. The same batch deletes everything on disk from the first of these entries' index
-   * on.
+   * The entries to persist. The same write must delete all stored entries at or after the first
+   * one's index.
    */
   entries: Entry[]
   /**
-   * The leader's appends, heartbeats and snapshots, and messages that only rely on a term that is
-   * on disk. They may be sent at once.
+   * Messages that may be sent immediately: the leader's appends, heartbeats and snapshots, and
+   * messages that only depend on a term that is already persisted.
    */
   appends: Message[]
   /**
-   * Votes, acknowledgements and messages with a new term. Send them only after the batch is on
-   * disk.
+   * Messages that may only be sent after the batch has been persisted: votes, acknowledgements and
+   * messages with a new term.
    */
   promises: Message[]
-  /** To apply in order, after the batch is on disk. */
+  /** The committed entries to apply, in order, after the batch has been persisted. */
   committed: Entry[]
   readStates: ReadState[]
-  /** True when `promises` depend on the batch. A commit index alone may be written later. */
+  /**
+   * Whether the batch must be synced to disk before continuing, for example because `promises`
+   * depend on it. A change to only the commit index may be written later.
+   */
   mustSync: boolean
   /**
-   * True once, when a damaged log has recovered. The batch then also removes the mark of damage
-   * from the disk.
+   * True in the one batch in which a damaged log finishes recovering. That batch must also clear
+   * the `damaged` flag on disk.
    */
   healed: boolean
   /**
-   * True once, when a peer has shown that this node lost entries. The batch then also writes the
-   * mark of damage to the disk.
+   * True in the one batch after a peer has revealed that this node lost entries. That batch must
+   * also set the `damaged` flag on disk.
    */
   damaged: boolean
 }

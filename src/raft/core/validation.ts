@@ -1,18 +1,27 @@
 /**
- * Finds messages that no correct member sends, and that would break an invariant of this node. The
- * codec checks only what it can see in a message alone.
+ * Detects messages that no correct member would send and that would break this node's invariants.
+ * The codec can only check each message in isolation.
  */
 import { DpsError } from '../../base/index.js'
 import { changeConfiguration } from './configuration.js'
 import type { RaftState } from './node-state.js'
 import type { Message } from './types.js'
 
-/** Terms and indexes from other members stay below this, so that counting on keeps them exact. */
+/**
+ * Upper limit for terms and indexes from other members, which leaves room to increment them without
+ * losing precision.
+ */
 const NUMBER_MAX = 2 ** 52
-/** More elections than any member can miss. One wrong message must not use up all terms. */
+/**
+ * Maximum amount by which one message may raise the term. It exceeds the number of elections that
+ * any member can miss, and keeps one bad message from exhausting all terms.
+ */
 const TERM_JUMP_MAX = 2 ** 32
 
-/** @returns what is wrong with the message; undefined if it may be handled */
+/**
+ * Validates a message's sender, term and snapshot index against this node's state.
+ * @returns the reason why the message is invalid, or undefined if it may be handled
+ */
 export function defectOf(state: RaftState, message: Message): string | undefined {
   const { from, term } = message
   if (from === state.id) return 'it has this node as its sender'
@@ -24,9 +33,9 @@ export function defectOf(state: RaftState, message: Message): string | undefined
 }
 
 /**
- * Checks the changes of members that the log would contain after an append that continues it.
+ * Validates the configuration changes that the log would contain after accepting a matching append.
  *
- * @returns as `defectOf`
+ * @returns the reason why the append is invalid, or undefined if it may be handled
  */
 export function defectOfChanges(
   { log, tracker }: RaftState,

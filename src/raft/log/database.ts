@@ -1,6 +1,6 @@
 /**
- * The LevelDB database that holds the log. It is read completely when it is opened, and then mostly
- * written.
+ * The LevelDB database that stores the Raft log. It is read in full when it is opened, and after
+ * that it is mostly written.
  */
 import { mkdir } from 'node:fs/promises'
 import { type AbortOptions, DpsError, memoryFor } from '../../base/index.js'
@@ -33,10 +33,11 @@ export type LogOperation =
 const READ_BATCH = 256
 
 export type FoundOnDisk = Omit<Found, 'promises'> & {
-  /** Keys of records in an unknown format. */
+  /** Keys that don't belong to any known record type. */
   unknownKeys: Uint8Array[]
 }
 
+/** Wraps the Raft log's LevelDB database, and salvages its readable records if it is corrupt. */
 export class LogDatabase {
   readonly #path: string
   #opened: LevelDb | undefined
@@ -54,9 +55,12 @@ export class LogDatabase {
    * Opens the database and reads every record.
    *
    * @param replaceable whether a corrupt database may be replaced by a copy of its readable records
-   * @param reportDamage records that there is damage. It is called before the database is replaced: if this start were interrupted right after that, no trace of the damage would be left
-   * @throws FAILED_PRECONDITION when another process uses the database or a newer version wrote it;
-   * DATA_LOSS; RESOURCE_EXHAUSTED
+   * @param reportDamage durably records that corruption was found. It is called before the database
+   *   is replaced, because a crash right after the replacement would otherwise leave no trace of it
+   * @throws FAILED_PRECONDITION if another process is using the database, or a newer version wrote
+   *   it
+   * @throws DATA_LOSS if the database is corrupt and can't be replaced
+   * @throws RESOURCE_EXHAUSTED if the disk is full
    */
   async open(
     replaceable: boolean,
@@ -85,7 +89,7 @@ export class LogDatabase {
         levelDb(this.#path, {
           writeBufferSize: memoryFor('metadataWrites'),
           maxFileSize: 8 * 1024 * 1024,
-          // Everything is read only once, at open.
+          // A small cache is enough, because the records are only read once, on open.
           cacheSize: 256 * 1024,
         }),
       this.#path,
@@ -112,12 +116,14 @@ export class LogDatabase {
     return found
   }
 
+  /** Returns the value stored under a key, or undefined if there is none. */
   async get(key: Uint8Array): Promise<Uint8Array | undefined> {
     return this.#db.get(key, { fillCache: false })
   }
 
   /**
-   * Writes all operations or none. A single put is written directly, at half the cost of a batch.
+   * Writes the operations atomically. A single put is written directly, which costs half as much as
+   * a batch.
    */
   async write(operations: LogOperation[], { sync }: { sync: boolean }): Promise<void> {
     const [first] = operations
@@ -127,11 +133,15 @@ export class LogDatabase {
     return writeBatch(this.#db, operations, { sync })
   }
 
-  /** Frees the disk space of deleted records, beside other writes. */
+  /**
+   * Reclaims the disk space of deleted records between two log indexes. Can run concurrently with
+   * writes.
+   */
   async compact(from: number, to: number): Promise<void> {
     await this.#db.compactRange(packKey(from), packKey(to))
   }
 
+  /** Closes the database. Does nothing if it is not open. */
   async close(): Promise<void> {
     const db = this.#opened
     this.#opened = undefined
@@ -139,7 +149,7 @@ export class LogDatabase {
   }
 }
 
-/** Reports files that are shorter than they should be, and unreadable sectors, as DATA_LOSS. */
+/** Converts errors caused by truncated files or unreadable sectors to DATA_LOSS. */
 function unreadableAsDamage(error: DpsError): DpsError {
   const { code, message, cause } = error
   const unreadable = code === 'UNAVAILABLE' && isUnreadable(cause)
@@ -162,8 +172,8 @@ function addRecord(found: FoundOnDisk, key: Uint8Array, value: Uint8Array): void
 }
 
 /**
- * Decodes a record. Returns undefined when it is damaged; throws when a newer version wrote it,
- * because such a record must not be changed.
+ * Decodes a record, or returns undefined if it is corrupt. Throws if a newer version wrote the
+ * record, because it must not be modified in that case.
  */
 function unlessDamaged<T>(decode: () => T): T | undefined {
   try {

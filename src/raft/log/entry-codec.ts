@@ -1,6 +1,6 @@
 /**
- * The format of entries in append messages and in the log: one after the other, integers
- * big-endian.
+ * The encoding of entries in append messages and in the log. Entries are concatenated, and integers
+ * are big-endian.
  *
  * | bytes | |
  * |---|---|
@@ -9,7 +9,7 @@
  * | 4 | length of the data |
  * | | data: a command's bytes, a `RaftConfigurationChange`, or nothing |
  *
- * The index of the first entry is stored elsewhere. The other entries follow it without gaps.
+ * The index of the first entry is stored separately, and the others have consecutive indexes.
  */
 import { DpsError } from '../../base/index.js'
 import {
@@ -26,8 +26,8 @@ import type { Entry } from '../core/types.js'
 const ENTRY_HEADER_BYTES = 13
 const NODE_ID_CHARS_MAX = 256
 /**
- * Far above the size of any cluster; limits the memory that a malformed message can make us
- * allocate.
+ * Maximum number of voters, and of learners, in a decoded configuration. It is far above the size
+ * of any cluster, and limits how much memory a malformed message can allocate.
  */
 export const CONFIGURATION_MEMBERS_MAX = 1024
 
@@ -38,7 +38,10 @@ const CHANGES = ['addVoter', 'addLearner', 'remove'] as const
 const EMPTY = new Uint8Array(0)
 const TWO_32 = 2 ** 32
 
-/** Size of the result of `encodeEntries`, including the data of configuration entries. */
+/**
+ * Returns the number of bytes that `encodeEntries` produces for these entries, including the data
+ * of configuration entries.
+ */
 export function sizeOfEntries(entries: readonly Entry[]): number {
   let bytes = 0
   for (const entry of entries) bytes += ENTRY_HEADER_BYTES + dataBytesOf(entry)
@@ -50,7 +53,10 @@ function dataBytesOf(entry: Entry): number {
   return entry.kind === 'noop' ? 0 : encodeChange(entry.change).byteLength
 }
 
-/** Writes the entries into `out`, starting at `at`. @returns the position after the last one */
+/**
+ * Encodes entries into `out`, starting at offset `at`.
+ * @returns the offset after the last entry
+ */
 export function writeEntries(out: Buffer, at: number, entries: readonly Entry[]): number {
   for (const entry of entries) {
     const data =
@@ -68,6 +74,7 @@ export function writeEntries(out: Buffer, at: number, entries: readonly Entry[])
   return at
 }
 
+/** Encodes consecutive entries into a new buffer. Their indexes are not included. */
 export function encodeEntries(entries: readonly Entry[]): Uint8Array {
   if (entries.length === 0) return EMPTY
   const out = Buffer.allocUnsafe(sizeOfEntries(entries))
@@ -76,10 +83,11 @@ export function encodeEntries(entries: readonly Entry[]): Uint8Array {
 }
 
 /**
+ * Decodes and validates a sequence of entries.
  * @param first index of the first entry
- * @param prevTerm term of the entry before it, to check that terms never decrease
- * @returns the entries; their commands are views on `bytes`
- * @throws INVALID_ARGUMENT for bytes that no leader could have written
+ * @param prevTerm term of the preceding entry, used to check that terms never decrease
+ * @returns the entries. Their command data are views into `bytes`, not copies
+ * @throws INVALID_ARGUMENT if no leader could have written these bytes
  */
 export function decodeEntries(bytes: Uint8Array, first: number, prevTerm: number): Entry[] {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
@@ -126,11 +134,15 @@ function decodeChange(bytes: Uint8Array): ConfigurationChange {
   return { kind, id: nodeIdFrom(wire.id), context: new Uint8Array(wire.context) }
 }
 
+/** Encodes a configuration as a `RaftConfiguration` protobuf message. */
 export function encodeConfiguration({ voters, learners }: Configuration): Uint8Array {
   return WireConfiguration.encode({ voters: [...voters], learners: [...learners] })
 }
 
-/** @throws INVALID_ARGUMENT for a configuration without voters */
+/**
+ * Decodes a `RaftConfiguration` protobuf message.
+ * @throws INVALID_ARGUMENT if it is malformed or has no voters
+ */
 export function decodeConfiguration(bytes: Uint8Array): Configuration {
   const limits = { voters: CONFIGURATION_MEMBERS_MAX, learners: CONFIGURATION_MEMBERS_MAX }
   return configurationFrom(
@@ -138,10 +150,16 @@ export function decodeConfiguration(bytes: Uint8Array): Configuration {
   )
 }
 
+/** Validates a decoded protobuf configuration and converts it to a `Configuration`. */
 export function configurationFrom({ voters, learners }: WireConfiguration): Configuration {
   return configurationOf(voters.map(nodeIdFrom), learners.map(nodeIdFrom))
 }
 
+/**
+ * Validates a node ID from the network or the disk, and returns it.
+ * @throws INVALID_ARGUMENT unless it consists of 1 to 256 printable ASCII characters, without
+ *   spaces
+ */
 export function nodeIdFrom(id: string): string {
   if (id.length < 1 || id.length > NODE_ID_CHARS_MAX || !/^[\x21-\x7e]+$/.test(id)) {
     throw invalid(`invalid node id of ${id.length} characters`)
@@ -150,8 +168,8 @@ export function nodeIdFrom(id: string): string {
 }
 
 /**
- * Replaces a decoder's own error, which names only a byte position, by one that says what was being
- * decoded.
+ * Runs a decoder. If it fails, replaces its error, which only gives a byte offset, with one that
+ * says what was being decoded.
  */
 export function decodeAs<T>(what: string, decode: () => T): T {
   try {
@@ -161,17 +179,21 @@ export function decodeAs<T>(what: string, decode: () => T): T {
   }
 }
 
+/** Creates the INVALID_ARGUMENT error for malformed Raft data. */
 export function invalid(what: string): DpsError {
   return new DpsError('INVALID_ARGUMENT', `raft: ${what}`)
 }
 
-/** Writes a safe integer. Twice as fast as with a BigInt. */
+/** Writes a safe integer as a big-endian 64-bit value. This is twice as fast as using a BigInt. */
 export function writeUint64(out: Buffer, value: number, at: number): void {
   out.writeUInt32BE(Math.floor(value / TWO_32), at)
   out.writeUInt32BE(value % TWO_32, at + 4)
 }
 
-/** @throws INVALID_ARGUMENT above 2^53 - 1 */
+/**
+ * Reads a big-endian 64-bit unsigned integer.
+ * @throws INVALID_ARGUMENT if the value exceeds 2^53 - 1
+ */
 export function readUint64(from: Buffer, at: number): number {
   const value = from.readUInt32BE(at) * TWO_32 + from.readUInt32BE(at + 4)
   if (!Number.isSafeInteger(value)) throw invalid('a number is too large')

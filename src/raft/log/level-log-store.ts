@@ -1,9 +1,23 @@
 /**
- * Stores a replica's log in LevelDB, as checksummed records that each refer to the one before
- * (`log-codec.ts`). The promises file beside it repeats the term, the vote and the durable end of
- * the log (`promises-file.ts`).
+ * Stores a replica's Raft log and hard state in LevelDB.
  *
- * Each batch is one synced write. Only a new term or vote needs a second one.
+ * Entries are grouped into checksummed records, each of which holds the term of the preceding
+ * entry, so that the records form a verifiable chain (`log-codec.ts`). After corruption, LevelDB
+ * can silently open in an older state. A separate promises file therefore duplicates the term, the
+ * vote and the durable end of the log (`promises-file.ts`), and `open` compares the two to detect
+ * lost data (`recovery.ts`).
+ *
+ * Each batch is one synced write. The promises file costs a second one, so it is only synced when
+ * necessary: on open and close, for a new term, vote or snapshot, before promised entries are
+ * replaced, and after every few megabytes.
+ *
+ * Invariants:
+ * - Writes run one at a time. After one fails, all later writes are rejected, because LevelDB may
+ *   then acknowledge synced writes and still lose them.
+ * - The promises file is never ahead of the database, so a database that is behind it has lost
+ *   data.
+ * - Compaction makes the snapshot record durable first. Obsolete records are then deleted in the
+ *   background, in small steps so that saves are not delayed.
  */
 import { mkdir } from 'node:fs/promises'
 import { dirname } from 'node:path'
@@ -37,14 +51,20 @@ import { PromisesFile } from './promises-file.js'
 import { type Trusted, tailOf, trustedOf } from './recovery.js'
 
 /**
- * Bytes that may be written to the log before the promises file is updated. It is less than the size
- * of one LevelDB file, so that the loss of a whole file is noticed. Each update is one more synced
- * write.
+ * Maximum number of bytes written to the log between updates of the promises file. It is less than
+ * the size of one LevelDB file, so that losing a whole file is always detected. Each update costs
+ * an additional synced write.
  */
 const UNPROMISED_BYTES_MAX = 4 * 1024 * 1024
-/** Records deleted in one step. Saves wait for a step, so it must stay below a millisecond. */
+/**
+ * Number of records deleted in one step. Saves wait for the current step, so it must take less than
+ * a millisecond.
+ */
 const DELETE_PACKS = 256
-/** Deleted bytes that justify a compaction, which also rewrites the remaining records. */
+/**
+ * Minimum number of deleted bytes that justifies a LevelDB compaction, which also rewrites the
+ * remaining records.
+ */
 const COMPACT_BYTES_MIN = 16 * 1024 * 1024
 
 const NO_POSITION = { index: 0, term: 0 }
@@ -55,8 +75,9 @@ export interface LevelLogStoreComponents {
 
 export interface LevelLogStoreInit {
   /**
-   * The directory `raft/log/`, created if it doesn't exist. Beside it are `log.promises` and, after
-   * corruption, `log.damaged`: the database as it was found.
+   * Path of the `raft/log/` directory, which is created if it doesn't exist. Next to it are
+   * `log.promises` and, after corruption, `log.damaged`, which preserves the database as it was
+   * found.
    */
   path: string
 }
@@ -66,35 +87,39 @@ interface Position {
   term: number
 }
 
+/**
+ * The LevelDB implementation of `LogStore`. It detects corruption and lost writes when it is
+ * opened.
+ */
 export class LevelLogStore implements LogStore {
   readonly #path: string
   readonly #log: Log | undefined
   readonly #database: LogDatabase
   readonly #promisesFile: PromisesFile
   #state: 'new' | 'open' | 'closed' = 'new'
-  /**
-   * The end of the queue of writes. They run one after the other, so that an error belongs to the
-   * batch that caused it.
-   */
+  /** Serializes writes, so that each error can be attributed to the batch that caused it. */
   readonly #writing = new SerialQueue()
   #failure: DpsError | undefined
   readonly #packs = new PackTable()
-  /** As stored in the database. */
+  /** The hard state as currently stored in the database. */
   #hardState: StoredHardState = { term: 0, vote: undefined, commit: 0, damaged: false }
   #snapshot!: SnapshotRecord
-  /** The last entry, or the snapshot's position when no entry follows it. */
+  /** Position of the last entry, or of the snapshot if no entry follows it. */
   #last: Position = NO_POSITION
   /**
-   * The entry that the promises file names as durable. Invariant: it is durable in the database, or
-   * no longer part of the log.
+   * The entry that the promises file records as durable. Invariant: it is either durable in the
+   * database or no longer part of the log.
    */
   #kept: Position = NO_POSITION
-  /** Bytes written to the log since the promises file was synced. */
+  /** Number of bytes written to the log since the promises file was last synced. */
   #unpromisedBytes = 0
-  /** First indexes of records that are no longer part of the log but not yet deleted; ascending. */
+  /**
+   * First indexes, in ascending order, of the records that are no longer part of the log but have
+   * not been deleted yet.
+   */
   #garbage: number[] = []
   readonly #deleting = new SerialQueue()
-  /** Bytes that were deleted since the last compaction. */
+  /** Number of bytes deleted since the last LevelDB compaction. */
   readonly #deleted = { bytes: 0 }
 
   remains: LogRemains | undefined
@@ -106,6 +131,10 @@ export class LevelLogStore implements LogStore {
     this.#promisesFile = new PromisesFile(`${path}.promises`)
   }
 
+  /**
+   * Opens the database and the promises file, and returns the part of the log that can be trusted.
+   * See {@link LogStore.open}.
+   */
   async open(boot: Configuration, options: AbortOptions = {}): Promise<LogContents> {
     assert(this.#state === 'new', 'a log is opened once')
     try {
@@ -139,7 +168,10 @@ export class LevelLogStore implements LogStore {
     }
   }
 
-  /** Writes the trusted contents to disk and removes the rest, before new entries are added. */
+  /**
+   * Persists the recovered state and deletes all untrusted records, before any new entries are
+   * added.
+   */
   async #writeTrusted({ losses, packs }: Trusted, found: FoundOnDisk): Promise<void> {
     const kept = new Set(packs.map(({ first }) => first))
     const dead = found.packs.map(({ first }) => first).filter((first) => !kept.has(first))
@@ -163,6 +195,7 @@ export class LevelLogStore implements LogStore {
     await this.#updatePromises(this.#last)
   }
 
+  /** Writes a batch atomically, after all earlier writes. See {@link LogStore.save}. */
   save(batch: LogBatch): Promise<void> {
     return this.#enqueue(() => this.#save(batch))
   }
@@ -185,9 +218,9 @@ export class LevelLogStore implements LogStore {
     // Only a commit index is ever written without a sync. Several unsynced writes followed by a
     // synced one are not safe if LevelDB changes its log file between them (google/leveldb#193).
     const durable = sync || votes || marks || operations.length > 0
-    // Records of entries also store the commit index, so it needs no record of its own then. The
-    // hard state goes last in the batch, so that what LevelDB writes for the batch ends with a CRC
-    // (see src/leveldb/scan.ts).
+    // Entry records also store the commit index, so it needs no separate record when there are
+    // entries. The hard state goes last in the batch, so that what LevelDB writes for the batch
+    // ends with a CRC (see src/leveldb/scan.ts).
     const commits = after.commit !== before.commit && entries.length === 0
     if (votes || marks || commits || (sync && operations.length === 0)) {
       operations.push({ type: 'put', key: HARD_STATE_KEY, value: encodeHardState(after) })
@@ -226,8 +259,8 @@ export class LevelLogStore implements LogStore {
   }
 
   /**
-   * Replaces all entries from `from` on. The record that contains `from` may also hold earlier
-   * entries; they are written again together with the new ones.
+   * Replaces all entries from index `from` onward. The record that contains `from` may also hold
+   * earlier entries, which are rewritten together with the new ones.
    */
   async #replaceSuffix(
     from: number,
@@ -235,7 +268,7 @@ export class LevelLogStore implements LogStore {
     entries: LogBatch['entries'],
     operations: LogOperation[],
   ): Promise<Pack[]> {
-    // The promises file still names the replaced entries as durable, so correct it first.
+    // The promises file still records the replaced entries as durable, so correct it first.
     if (from <= this.#kept.index) await this.#updatePromises(NO_POSITION)
     const first = this.#packs.recordOf(from)
     assert(first !== undefined, `entry ${from} is in the log`)
@@ -254,9 +287,9 @@ export class LevelLogStore implements LogStore {
     operations: LogOperation[],
   ): Promise<void> {
     if (this.#kept.index > 0) await this.#updatePromises(NO_POSITION)
-    // Records after the snapshot must be deleted in the same batch: they could be mistaken for its
-    // continuation, or have the same key as a new record. Older ones lie below `first` and can be
-    // deleted later.
+    // Records after the snapshot must be deleted in the same batch, because they could be mistaken
+    // for its continuation or share a key with a new record. Older records lie below `first` and
+    // can be deleted later.
     const first = meta.index + 1
     const dead = [...this.#garbage.filter((each) => each >= first), ...this.#packs.truncate(first)]
     for (const each of dead) operations.push({ type: 'del', key: packKey(each) })
@@ -267,10 +300,14 @@ export class LevelLogStore implements LogStore {
     operations.push({ type: 'put', key: SNAPSHOT_KEY, value: encodeSnapshot(this.#snapshot) })
   }
 
+  /**
+   * Durably records a snapshot, then deletes the records before `through` in the background. See
+   * {@link LogStore.compact}.
+   */
   async compact(meta: SnapshotMeta, through: number): Promise<void> {
     assert(through <= meta.index, 'only what a snapshot holds may leave the log')
     await this.#enqueue(async () => {
-      // The leader sent a newer snapshot meanwhile, which replaced the log.
+      // A newer snapshot from the leader has replaced the log in the meantime.
       if (meta.index < this.#snapshot.meta.index) return
       assert(meta.index <= this.#last.index, 'the log contains the index of the snapshot')
       const first = this.#packs.recordOf(through) ?? this.#snapshot.first
@@ -289,8 +326,8 @@ export class LevelLogStore implements LogStore {
   }
 
   /**
-   * Deletes the records that are no longer needed, in small steps between saves. After a crash
-   * `open` continues.
+   * Deletes obsolete records in small steps between saves. After a crash, `open` resumes the
+   * deletion.
    */
   #deleteGarbage(): void {
     const deleted = this.#deleting.run(async () => {
@@ -308,8 +345,8 @@ export class LevelLogStore implements LogStore {
   }
 
   /**
-   * Compacts the database. This also rewrites the remaining records, so it runs only when it frees
-   * at least as much as it rewrites.
+   * Compacts the LevelDB database. Because this also rewrites the remaining records, it only runs
+   * when it frees at least as much as it rewrites.
    */
   async #compactDeleted(): Promise<void> {
     const { bytes } = this.#deleted
@@ -318,7 +355,7 @@ export class LevelLogStore implements LogStore {
     await this.#database.compact(0, this.#snapshot.first)
   }
 
-  /** Waits for operations that have started; later calls are rejected. */
+  /** Closes the store once the operations in progress have finished. Later calls are rejected. */
   async close(): Promise<void> {
     const wasOpen = this.#state === 'open'
     this.#state = 'closed'
@@ -326,8 +363,8 @@ export class LevelLogStore implements LogStore {
     await this.#deleting.settled()
     try {
       await this.#database.close()
-      // Updating the promises file delays no save now, and lets the next start notice any missing
-      // entry.
+      // Updating the promises file can't delay a save at this point, and it lets the next start
+      // detect any missing entry.
       const outdated = wasOpen && this.#failure === undefined && this.#unpromisedBytes > 0
       if (outdated) await this.#updatePromises(this.#last)
       if (wasOpen && this.#failure === undefined)
@@ -337,7 +374,7 @@ export class LevelLogStore implements LogStore {
     }
   }
 
-  /** Updates the promises file with the current term and vote, and with the last durable entry. */
+  /** Durably writes the current term and vote, and the last durable entry, to the promises file. */
   async #updatePromises(kept: Position): Promise<void> {
     const { term, vote } = this.#hardState
     const { generation } = this.#snapshot
@@ -346,7 +383,10 @@ export class LevelLogStore implements LogStore {
     this.#unpromisedBytes = 0
   }
 
-  /** Lets the next start tell a truncated log from one that a crash has interrupted. */
+  /**
+   * Records the end of the log without a sync, so that the next start can distinguish a truncated
+   * log from one that a crash interrupted.
+   */
   #noteEnd(options?: { isClosed: boolean }): void {
     this.#kept = this.#last
     this.#promisesFile.noteEnd(this.#last, options)
@@ -372,7 +412,7 @@ function positionOf({ index, term }: Position): Position {
   return { index, term }
 }
 
-/** The contents of a new log: no vote was given yet and no entry was acknowledged. */
+/** Returns the contents of a new log, with no vote cast and no entry acknowledged. */
 function emptyLog(boot: Configuration): Trusted {
   return {
     hardState: { term: 0, vote: undefined, commit: 0, damaged: false },

@@ -1,16 +1,16 @@
 /**
- * The records of the database `raft/log/`, integers big-endian:
+ * The record formats of the `raft/log/` database. Integers are big-endian.
  *
  * | key | value |
  * |---|---|
- * | `e` ‖ u64 index of the first | u8 version, u64 term of the entry before, u64 commit, entries |
+ * | `e` ‖ u64 index of the first entry | u8 version, u64 term of the preceding entry, u64 commit, entries |
  * | `h` | u8 version, u8 flags (1: damaged), u64 term, u64 commit, vote (a node id, or nothing) |
  * | `s` | u8 version, u64 index, u64 term, u64 generation, u64 first index kept, `RaftConfiguration` |
  *
- * Each value ends with the CRC-32C of its key and value, so a value under the wrong key is noticed
- * too. The keys of entries only increase, and they sort before the two keys that are often
- * overwritten, so LevelDB's tables hardly overlap. The valid commit index is the highest one in any
- * record, so a batch of entries needs only one record if term and vote stay the same.
+ * Each value ends with the CRC-32C of its key and value, which also detects a value stored under
+ * the wrong key. Entry keys only increase, and they sort before the two frequently overwritten
+ * keys, so LevelDB's tables hardly overlap. The effective commit index is the highest one in any
+ * record, so a batch of entries needs only one record if the term and vote are unchanged.
  */
 import { crc32c, DpsError } from '../../base/index.js'
 import type { Configuration } from '../core/configuration.js'
@@ -39,7 +39,10 @@ export const SNAPSHOT_KEY = Buffer.from('s')
 
 /** Consecutive entries that are stored under one key. */
 export interface Pack {
-  /** Term of the entry before the first one, to check that the records form an unbroken chain. */
+  /**
+   * Term of the entry that precedes this record, used to verify that the records form an unbroken
+   * chain.
+   */
   prevTerm: number
   /** The highest commit index known when the record was written. */
   commit: number
@@ -58,6 +61,7 @@ export interface SnapshotRecord {
   first: number
 }
 
+/** Returns the database key of the record whose first entry has the index `first`. */
 export function packKey(first: number): Buffer {
   const key = Buffer.allocUnsafe(ENTRIES_KEY_BYTES)
   key[0] = ENTRIES_PREFIX
@@ -65,7 +69,10 @@ export function packKey(first: number): Buffer {
   return key
 }
 
-/** Index of the first entry under this key; undefined when the key doesn't belong to entries. */
+/**
+ * Returns the index of the first entry stored under a key, or undefined if it is not the key of an
+ * entry record.
+ */
 export function firstOfPackKey(key: Uint8Array): number | undefined {
   if (key.length !== ENTRIES_KEY_BYTES || key[0] !== ENTRIES_PREFIX) return undefined
   const view = new DataView(key.buffer, key.byteOffset + 1, 8)
@@ -73,6 +80,7 @@ export function firstOfPackKey(key: Uint8Array): number | undefined {
   return Number.isSafeInteger(first) && first > 0 ? first : undefined
 }
 
+/** Encodes a record of entries. The trailing checksum also covers `key`. */
 export function encodePack(key: Uint8Array, { prevTerm, commit, entries }: Pack): Uint8Array {
   const value = Buffer.allocUnsafe(PACK_HEADER_BYTES + sizeOfEntries(entries) + CRC_BYTES)
   value[0] = LOG_VERSION
@@ -82,7 +90,11 @@ export function encodePack(key: Uint8Array, { prevTerm, commit, entries }: Pack)
   return withCrc(key, value)
 }
 
-/** @throws DATA_LOSS on damage, FAILED_PRECONDITION when a newer version wrote it */
+/**
+ * Decodes a record of entries and verifies its checksum.
+ * @throws DATA_LOSS if the record is corrupt
+ * @throws FAILED_PRECONDITION if a newer version wrote it
+ */
 export function decodePack(key: Uint8Array, value: Uint8Array): Pack {
   const body = bodyOf(key, value, PACK_HEADER_BYTES)
   const first = firstOfPackKey(key)
@@ -96,16 +108,24 @@ export function decodePack(key: Uint8Array, value: Uint8Array): Pack {
   })
 }
 
-/** Encodes consecutive entries for a file outside of the log. It is one record of entries, so it ends with a checksum. */
+/**
+ * Encodes consecutive entries for storage in a file outside the log. The result is a single entry
+ * record, so it ends with a checksum.
+ */
 export function encodeLogSegment(entries: readonly Entry[]): Uint8Array {
   return encodePack(packKey(entries[0]!.index), { prevTerm: 0, commit: 0, entries: [...entries] })
 }
 
-/** @param first the index of its first entry, which the checksum covers @throws as `decodePack` */
+/**
+ * Decodes entries that were encoded with `encodeLogSegment`.
+ * @param first index of the segment's first entry, which the checksum covers
+ * @throws the same errors as `decodePack`
+ */
 export function decodeLogSegment(first: number, bytes: Uint8Array): Entry[] {
   return decodePack(packKey(first), bytes).entries
 }
 
+/** Encodes the hard state record: the term, vote, commit index and `damaged` flag. */
 export function encodeHardState({ term, vote, commit, damaged }: StoredHardState): Uint8Array {
   const id = Buffer.from(vote ?? '')
   const value = Buffer.allocUnsafe(18 + id.length + CRC_BYTES)
@@ -117,7 +137,10 @@ export function encodeHardState({ term, vote, commit, damaged }: StoredHardState
   return withCrc(HARD_STATE_KEY, value)
 }
 
-/** @throws as `decodePack` */
+/**
+ * Decodes the hard state record and verifies its checksum.
+ * @throws the same errors as `decodePack`
+ */
 export function decodeHardState(value: Uint8Array): StoredHardState {
   const body = bodyOf(HARD_STATE_KEY, value, 18)
   const flags = body[1]!
@@ -130,6 +153,10 @@ export function decodeHardState(value: Uint8Array): StoredHardState {
   }))
 }
 
+/**
+ * Encodes the snapshot record: the snapshot's metadata, the state machine's generation and the
+ * first retained index.
+ */
 export function encodeSnapshot({ meta, generation, first }: SnapshotRecord): Uint8Array {
   const configuration = encodeConfiguration(meta.configuration)
   const value = Buffer.allocUnsafe(33 + configuration.byteLength + CRC_BYTES)
@@ -142,7 +169,10 @@ export function encodeSnapshot({ meta, generation, first }: SnapshotRecord): Uin
   return withCrc(SNAPSHOT_KEY, value)
 }
 
-/** @throws as `decodePack` */
+/**
+ * Decodes the snapshot record and verifies its checksum.
+ * @throws the same errors as `decodePack`
+ */
 export function decodeSnapshot(value: Uint8Array): SnapshotRecord {
   const body = bodyOf(SNAPSHOT_KEY, value, 33)
   return parsed(() => {
@@ -158,7 +188,10 @@ function withCrc(key: Uint8Array, value: Buffer): Uint8Array {
   return value
 }
 
-/** Checks the CRC and the version. @returns the value without its CRC */
+/**
+ * Verifies a record's CRC and version.
+ * @returns the value without its CRC
+ */
 function bodyOf(key: Uint8Array, value: Uint8Array, bytesMin: number): Buffer {
   const end = value.length - CRC_BYTES
   if (end < bytesMin) throw damaged('it is too short')
@@ -174,8 +207,8 @@ function crcOf(key: Uint8Array, body: Uint8Array): number {
 }
 
 /**
- * If the CRC is correct but the contents are invalid, they were damaged before the CRC was
- * computed.
+ * Runs a parser and reports any failure as DATA_LOSS. If the CRC is correct but the contents are
+ * invalid, they were corrupted before the CRC was computed.
  */
 function parsed<T>(parse: () => T): T {
   try {

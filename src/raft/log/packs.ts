@@ -1,32 +1,36 @@
-/** Divides the entries of a log into records, and remembers where each record begins. */
+/** Groups log entries into records (packs), and tracks where each record starts. */
 import { type Entry, entryBytes } from '../core/types.js'
 import type { Pack } from './log-codec.js'
 
 /**
- * A record is always read and written as a whole, so large ones would make it costly to replace
- * entries.
+ * Size, in bytes, at which a record is full. A record is always read and written as a whole, so
+ * large records would make replacing entries expensive.
  */
 const PACK_BYTES_MAX = 256 * 1024
-/** Number of removed records after which the arrays are shortened. */
+/** Number of removed records above which the arrays may be compacted. */
 const SLACK = 1024
 
-/** The first index and the size of each record, in memory and in order. */
+/**
+ * An ordered in-memory index of the log's records, with the first entry index and the size of each.
+ */
 export class PackTable {
   #firsts: number[] = []
   #bytes: number[] = []
-  /** Records before this position were removed. */
+  /** Array position of the first live record. Earlier records have been removed. */
   #head = 0
   #liveBytes = 0
 
-  /** Total size of all records. */
+  /** Total size of all records, in bytes. */
   get bytes(): number {
     return this.#liveBytes
   }
 
+  /** Index of the first entry in the oldest record, or undefined if the table is empty. */
   get first(): number | undefined {
     return this.#firsts[this.#head]
   }
 
+  /** Appends a record, given the index of its first entry and its size in bytes. */
   push(first: number, bytes: number): void {
     this.#firsts.push(first)
     this.#bytes.push(bytes)
@@ -34,8 +38,8 @@ export class PackTable {
   }
 
   /**
-   * First index of the record that would contain `index`: the last record that begins at or before
-   * it.
+   * Returns the first index of the record that would contain `index`, which is the last record that
+   * starts at or before it.
    */
   recordOf(index: number): number | undefined {
     let low = this.#head
@@ -48,7 +52,10 @@ export class PackTable {
     return low > this.#head ? this.#firsts[low - 1] : undefined
   }
 
-  /** Removes the records that begin at `from` or later. @returns their first indexes */
+  /**
+   * Removes the records that start at or after `from`.
+   * @returns their first indexes
+   */
   truncate(from: number): number[] {
     const taken: number[] = []
     while (this.#firsts.length > this.#head && this.#firsts.at(-1)! >= from) {
@@ -59,8 +66,8 @@ export class PackTable {
   }
 
   /**
-   * Removes the records that begin before `first`. @returns their first indexes, ascending, and
-   * total size
+   * Removes the records that start before `first`.
+   * @returns their first indexes in ascending order, and their total size in bytes
    */
   removeBefore(first: number): { firsts: number[]; bytes: number } {
     const from = this.#head
@@ -80,7 +87,10 @@ export class PackTable {
   }
 }
 
-/** Divides entries into records of about 256 KiB; a larger entry makes a larger record. */
+/**
+ * Splits entries into records of about 256 KiB each. An entry is never split, so a large entry
+ * produces a larger record.
+ */
 export function packsOf(prevTerm: number, commit: number, entries: readonly Entry[]): Pack[] {
   const packs: Pack[] = []
   let pack: Pack = { prevTerm, commit, entries: [] }

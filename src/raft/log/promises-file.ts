@@ -1,15 +1,16 @@
 /**
- * The promises file: a second copy of the promises that this replica made to others, beside its
- * database.
+ * The promises file: a second copy, next to the database, of the state that other members rely on
+ * (this replica's term, vote and durable log position).
  *
- * After damage (a lost table, a truncated log) LevelDB may open in an older state than it had
- * acknowledged, and report no error. A replica that forgot its vote could vote twice. One that
- * forgot entries could help to elect a leader without them. So this file is updated after the
- * database for each new term or vote, and from time to time with the last durable entry. If the
- * database is behind this file, it has lost data; the vote can then be read from here.
+ * After corruption (a lost table or a truncated log), LevelDB may open in an older state than it
+ * had acknowledged, without reporting an error. A replica that lost its vote could vote twice, and
+ * a replica that lost entries could help elect a leader that doesn't have them. This file is
+ * therefore updated after the database for each new term or vote, and periodically with the last
+ * durable entry. If the database is behind this file, it has lost data, and the vote can be
+ * recovered from here.
  *
- * The file has two slots of 512 bytes, at 0 and 4096. They are written in turn, so that an
- * interrupted write leaves the other one intact:
+ * The file has two 512-byte slots, at offsets 0 and 4096. They are written alternately, so that an
+ * interrupted write leaves the other slot intact:
  *
  * | at | bytes | |
  * |---|---|---|
@@ -18,15 +19,16 @@
  * | 5 | 1 | length of the vote, 0 for none |
  * | 6 | 1 | flags (1: damaged, 2: the log was closed) |
  * | 7 | 1 | 0 |
- * | 8 | 8 | sequence: the slot with the higher one is valid |
+ * | 8 | 8 | sequence number: the slot with the higher one is valid |
  * | 16 | 8 | term |
- * | 24 | 8, 8 | index and term of an entry that is durable and was not replaced since; 0, 0 for none |
+ * | 24 | 8, 8 | index and term of a durable entry that has not been replaced; 0, 0 for none |
  * | 40 | 8 | generation of the state machine's data |
  * | 48 | | vote |
- * | 508 | 4 | CRC-32C of the bytes before it |
+ * | 508 | 4 | CRC-32C of the preceding bytes |
  *
- * A third slot, at 8192, names the last entry of the log. It is written after each batch, but not synced, so after a power
- * cut it may be outdated. It counts only while its sequence is that of the valid slot. Version 0.2.0 ignores it.
+ * A third slot, at offset 8192, records the last entry of the log. It is written after each batch
+ * but not synced, so it may be stale after a power loss. It is only used if its sequence number
+ * matches that of the valid slot. Version 0.2.0 ignores it.
  */
 import { type FileHandle, open } from 'node:fs/promises'
 import { dirname } from 'node:path'
@@ -36,7 +38,7 @@ import type { NodeId } from '../core/configuration.js'
 import { nodeIdFrom, readUint64, writeUint64 } from './entry-codec.js'
 
 const SLOT_BYTES = 512
-/** Distance between the slots, so that no disk sector contains both. */
+/** Distance between the slots, in bytes, chosen so that they never share a disk sector. */
 const SLOT_PITCH_BYTES = 4096
 const AT_END_SLOT = 2 * SLOT_PITCH_BYTES
 const FILE_BYTES = AT_END_SLOT + SLOT_BYTES
@@ -51,20 +53,30 @@ const FLAG_CLOSED = 2
 export interface Promises {
   term: number
   vote: NodeId | undefined
-  /** An entry that must be in the log, unless a snapshot replaced it; index 0: none. */
+  /**
+   * Position of an entry that must be in the log, unless a snapshot has replaced it. Index 0 means
+   * none.
+   */
   kept: { index: number; term: number }
   generation: number
-  /** True when the database was found damaged, but may not have recorded that itself yet. */
+  /**
+   * Whether the database was found to be corrupt. The database itself may not have recorded that
+   * yet.
+   */
   damaged?: boolean
-  /** True if the log was closed normally, and `kept` is its last entry. */
+  /** Whether the log was closed cleanly, in which case `kept` is its last entry. */
   isClosed?: boolean
 }
 
+/**
+ * Reads and writes the promises file, alternating between two slots so that a torn write can't
+ * destroy the previous contents.
+ */
 export class PromisesFile {
   readonly #path: string
   #file: FileHandle | undefined
   #sequence = 0
-  /** The content of the third slot that is not written yet. */
+  /** The pending contents of the third slot, waiting to be written. */
   #nextEnd: Buffer | undefined
   #writingEnd: Promise<void> | undefined
 
@@ -73,10 +85,10 @@ export class PromisesFile {
   }
 
   /**
-   * Opens the file if it exists.
+   * Opens and reads the file, if it exists.
    *
-   * @returns its contents; undefined when the file doesn't exist or no slot is intact
-   * @throws FAILED_PRECONDITION when a newer version wrote it
+   * @returns its contents, or undefined if the file doesn't exist or no slot is intact
+   * @throws FAILED_PRECONDITION if a newer version wrote it
    */
   async open(): Promise<Promises | undefined> {
     const file = await open(this.#path, 'r+').catch((error: NodeJS.ErrnoException) => {
@@ -86,13 +98,13 @@ export class PromisesFile {
     if (file === undefined) return undefined
     this.#file = file
     const bytes = Buffer.alloc(FILE_BYTES)
-    // One slot at a time, because a longer read would just end before a bad sector.
+    // Read each slot separately, because a longer read would silently stop at a bad sector.
     const slots = [0, SLOT_PITCH_BYTES, AT_END_SLOT].map((at) =>
       file.read(bytes, at, SLOT_BYTES, at),
     )
     await Promise.all(slots).catch(async (error: NodeJS.ErrnoException) => {
       if (error.code !== 'EIO') throw error
-      // A slot in a bad sector could not be written either, so the readable ones move to a new file.
+      // A slot in a bad sector can't be written either, so copy the readable slots to a new file.
       await this.close()
       const readable = await readWholeFile(this.#path)
       readable.copy(bytes)
@@ -112,7 +124,10 @@ export class PromisesFile {
     return { ...newest, kept, ...(isClosed && { isClosed }) }
   }
 
-  /** Resolves when the contents are durable. Call it again only after that. */
+  /**
+   * Writes the next slot and syncs it to disk. Must not be called again until the returned promise
+   * resolves.
+   */
   async write(promises: Promises): Promise<void> {
     this.#file ??= await this.#create()
     this.#sequence++
@@ -125,7 +140,10 @@ export class PromisesFile {
     await this.#file.datasync()
   }
 
-  /** Records the last durable entry without waiting for the disk. The next {@link write} replaces it. Failures are ignored. */
+  /**
+   * Records the last durable entry without waiting for the disk. The next {@link write} supersedes
+   * it. Failures are ignored.
+   */
   noteEnd(kept: Promises['kept'], { isClosed = false } = {}): void {
     const promises = { term: 0, vote: undefined, generation: 0, kept, isClosed }
     this.#nextEnd = encodePromises(this.#sequence, promises)
@@ -140,6 +158,7 @@ export class PromisesFile {
     this.#writingEnd = undefined
   }
 
+  /** Waits for any pending write of the third slot, then closes the file. */
   async close(): Promise<void> {
     await this.#writingEnd
     const file = this.#file
@@ -148,8 +167,8 @@ export class PromisesFile {
   }
 
   /**
-   * Creates the file in its full length. Later writes need no more space, so a vote can be written
-   * even if the disk is full.
+   * Creates the file at its full length. Later writes need no additional space, so a vote can be
+   * recorded even if the disk is full.
    */
   async #create(): Promise<FileHandle> {
     const file = await open(this.#path, 'w+', 0o600)
@@ -162,6 +181,7 @@ export class PromisesFile {
   }
 }
 
+/** Encodes one 512-byte slot of the promises file, including its checksum. */
 export function encodePromises(sequence: number, promises: Promises): Buffer {
   const { term, vote, kept, generation, damaged, isClosed } = promises
   const slot = Buffer.alloc(SLOT_BYTES)
@@ -183,7 +203,10 @@ export function encodePromises(sequence: number, promises: Promises): Buffer {
   return slot
 }
 
-/** @returns undefined for a damaged or unused slot */
+/**
+ * Decodes one slot of the promises file.
+ * @returns undefined if the slot is corrupt or unused
+ */
 export function decodePromises(slot: Buffer): { sequence: number; promises: Promises } | undefined {
   if (slot.length !== SLOT_BYTES || slot.readUInt32BE() !== MAGIC) return undefined
   if (slot.readUInt32BE(AT_CRC) !== crc32c(slot.subarray(0, AT_CRC))) return undefined

@@ -1,10 +1,10 @@
 /**
- * Decides which of the data found on disk a replica can trust. Pure.
+ * Pure functions that decide which of the data found on disk a replica can trust.
  *
- * An entry is trusted when its record is intact and an unbroken chain of records connects it to the
- * snapshot. (Each record names the term of the entry before it, and index and term identify an
- * entry.) Damage below the snapshot doesn't matter. At damage above it the log ends, and the
- * replica is `damaged`.
+ * An entry is trusted if its record is intact and an unbroken chain of records connects it to the
+ * snapshot. (Each record stores the term of the preceding entry, and index and term identify an
+ * entry.) Corruption below the snapshot doesn't matter. Corruption above it truncates the log at
+ * that point, and the replica is marked `damaged`.
  */
 import { DpsError } from '../../base/index.js'
 import type { Configuration } from '../core/configuration.js'
@@ -15,17 +15,17 @@ import type { Promises } from './promises-file.js'
 export interface FoundPack {
   first: number
   bytes: number
-  /** Undefined when the record is damaged. */
+  /** The decoded record, or undefined if it is corrupt. */
   pack: Pack | undefined
 }
 
 export interface Found {
-  /** Ordered by index. */
+  /** All entry records found, ordered by index. */
   packs: FoundPack[]
   hardState: StoredHardState | 'missing' | 'damaged'
   snapshot: SnapshotRecord | 'missing' | 'damaged'
   promises: Promises | undefined
-  /** Damage found while reading, described for a person. */
+  /** Human-readable descriptions of the corruption found while reading. */
   damage: string[]
 }
 
@@ -34,13 +34,17 @@ export interface Trusted {
   snapshot: SnapshotRecord
   packs: FoundPack[]
   entries: Entry[]
-  /** Descriptions of what was lost this time; if there are any, `hardState.damaged` is set. */
+  /**
+   * Descriptions of the data found to be lost during this start. If there are any,
+   * `hardState.damaged` is set.
+   */
   losses: string[]
 }
 
 /**
- * @returns undefined for a new log, in which nothing was ever promised
- * @throws DATA_LOSS when neither the database nor the promises file knows the vote
+ * Reconciles the database with the promises file, and returns the state that can be trusted.
+ * @returns undefined for a new log, which has never recorded a vote or an entry
+ * @throws DATA_LOSS if neither the database nor the promises file has a reliable record of the vote
  */
 export function trustedOf(found: Found, boot: Configuration): Trusted | undefined {
   const { packs, promises, damage } = found
@@ -77,8 +81,8 @@ export function trustedOf(found: Found, boot: Configuration): Trusted | undefine
 }
 
 /**
- * Takes the newer hard state of the two: the database's or the promises file's. The promises file
- * is written last, so it is newer only if the database lost something.
+ * Returns the newer of the hard states in the database and the promises file. The promises file is
+ * written last, so it can only be newer if the database has lost data.
  */
 function hardStateOf({ hardState, promises }: Found, losses: string[]): StoredHardState {
   if (typeof hardState === 'string') {
@@ -134,7 +138,7 @@ function trustedRun(
     last = pack.entries.at(-1)!
   }
   if (last === undefined || last.index < meta.index) {
-    // The last record is damaged, so it is unknown which entries it held.
+    // The last record is corrupt, so it is unknown which entries it held.
     const end = packs.at(-1)
     if (end !== undefined && end.pack === undefined) {
       losses.push(`the entries from ${meta.index + 1} on`)
@@ -146,7 +150,10 @@ function trustedRun(
   return []
 }
 
-/** The entries of the newest unbroken chain of intact records, whether or not it reaches back to the snapshot. */
+/**
+ * Returns the entries of the newest unbroken chain of intact records, whether or not it reaches
+ * back to the snapshot.
+ */
 export function tailOf(packs: readonly FoundPack[]): Entry[] {
   const run: Pack[] = []
   for (const { first, pack } of packs) {
@@ -158,7 +165,7 @@ export function tailOf(packs: readonly FoundPack[]): Entry[] {
   return run.flatMap(({ entries }) => entries)
 }
 
-/** Term at an index inside an unbroken chain of records, or directly before it. */
+/** Returns the term at an index within an unbroken chain of records, or directly before it. */
 function termAt(run: readonly FoundPack[], index: number): number | undefined {
   const [start] = run
   if (start?.first === index + 1) return start.pack!.prevTerm

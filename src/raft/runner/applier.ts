@@ -1,13 +1,16 @@
 import { type Entry, entryBytes } from '../core/types.js'
 import type { StateMachine } from '../state-machine.js'
 
-/** Bytes of entries in one call, so that a long backlog doesn't block the event loop at once. */
+/**
+ * Maximum total size, in bytes, of the entries in one `apply` call, so that a long backlog doesn't
+ * block the event loop.
+ */
 const APPLY_BYTES_MAX = 4 * 2 ** 20
 
 export interface ApplierInit {
-  /** Called after each batch, in order. */
+  /** Called after each batch has been applied, in log order. */
   applied: (entries: readonly Entry[], results: readonly (Uint8Array | undefined)[]) => void
-  /** Called when the state machine rejects. Nothing is applied after that. */
+  /** Called if the state machine fails. Nothing is applied after that. */
   failed: (error: unknown) => void
 }
 
@@ -19,7 +22,7 @@ export class Applier {
   readonly #machine: Pick<StateMachine, 'apply'>
   readonly #init: ApplierInit
   #queue: Entry[] = []
-  /** Size of all entries that were pushed and not applied yet. */
+  /** Total size, in bytes, of the entries that have been pushed but not yet applied. */
   #backlogBytes = 0
   #running: Promise<void> | undefined
   #stopped = false
@@ -29,11 +32,15 @@ export class Applier {
     this.#init = init
   }
 
+  /** Total size, in bytes, of the entries that are queued or being applied. */
   get backlogBytes(): number {
     return this.#backlogBytes
   }
 
-  /** @param entries must directly follow those pushed before */
+  /**
+   * Queues committed entries to be applied.
+   * @param entries must directly follow the previously pushed entries
+   */
   push(entries: Entry[]): void {
     if (entries.length === 0 || this.#stopped) return
     for (const entry of entries) this.#backlogBytes += entryBytes(entry)
@@ -41,12 +48,12 @@ export class Applier {
     this.#running ??= this.#run()
   }
 
-  /** Resolves when everything that was pushed is applied, or when the applier has stopped. */
+  /** Resolves when all queued entries have been applied, or the applier has stopped. */
   async idle(): Promise<void> {
     await this.#running
   }
 
-  /** Drops the entries that are still queued. A batch that has started runs to its end. */
+  /** Stops the applier and drops the queued entries. A batch in progress runs to completion. */
   stop(): void {
     this.#stopped = true
     this.#queue = []

@@ -12,13 +12,19 @@ export class Changes {
     this.#logger = logger
   }
 
-  /** @returns a function that removes the listener */
+  /**
+   * Registers a listener to be called on each change.
+   * @returns a function that removes the listener
+   */
   on(listener: () => void): () => void {
     this.#listeners.add(listener)
     return () => this.#listeners.delete(listener)
   }
 
-  /** Calls all listeners. An error in one is logged and doesn't affect the others or the caller. */
+  /**
+   * Calls all listeners. An error in one listener is logged, and doesn't affect the others or the
+   * caller.
+   */
   emit(): void {
     for (const listener of [...this.#listeners]) {
       try {
@@ -29,7 +35,10 @@ export class Changes {
     }
   }
 
-  /** @returns whether the condition became true in time. It is checked now and at each change */
+  /**
+   * Waits until a condition holds, checking it immediately and after each change.
+   * @returns whether the condition became true within `timeoutMs`
+   */
   until(holds: () => boolean, timeoutMs: number): Promise<boolean> {
     if (holds()) return Promise.resolve(true)
     return new Promise((resolve) => {

@@ -18,25 +18,30 @@ export interface CompactorInit {
   holdLogBytesMax: number
 }
 
-/** A part of the log that may be removed: all entries up to `through`. */
+/** A prefix of the log that may be discarded: all entries up to `through`. */
 export interface Compaction {
   meta: SnapshotMeta
   through: number
 }
 
 /**
- * Decides how much of the log to keep. The state machine's own data serves as Raft's snapshot. The log may drop an entry once
- * its effect is durable in that data, and the archive has the entry itself.
+ * Decides when and how far to compact the log. The state machine's own data serves as the Raft
+ * snapshot. An entry may be discarded once its effect is durable in that data, and the entry itself
+ * has been archived.
  */
 export class Compactor {
   readonly #components: CompactorComponents
   readonly #init: CompactorInit
-  /** Set while a compaction waits for the state machine to become durable up to there. */
+  /**
+   * The planned compaction, while it waits for the state machine to become durable up to that
+   * index.
+   */
   #planned: SnapshotMeta | undefined
-  /** Whether the archive has the entries of the planned compaction. */
+  /** Progress of archiving the entries of the planned compaction. */
   #archiving: 'running' | 'done' | 'failed' = 'done'
   /**
-   * Log size at which to check again, so that a log that can't shrink isn't checked all the time.
+   * Log size, in bytes, at which to try compacting again, so that a log that can't shrink isn't
+   * checked constantly.
    */
   #nextBytes: number
 
@@ -47,7 +52,8 @@ export class Compactor {
   }
 
   /**
-   * Returns the compaction that is due, if any. Call it after every change of the log or the state.
+   * Returns the compaction that is due, if any. Call this after every change to the log or the
+   * state.
    */
   due(): Compaction | undefined {
     const { raft, machine } = this.#components
@@ -62,7 +68,8 @@ export class Compactor {
     const through = this.#through(meta)
     const gains = through >= raft.firstIndex
     const { keepLogBytes } = this.#init
-    // The next check counts growth from the current size, whatever the reason for keeping entries.
+    // Measure the next threshold from the current size, whatever the reason for keeping the
+    // entries.
     this.#nextBytes = keepLogBytes + (gains ? keepLogBytes : raft.logBytes)
     return gains ? { meta, through } : undefined
   }
@@ -82,7 +89,7 @@ export class Compactor {
     const { raft, sender } = this.#components
     const { keepLogBytes, holdLogBytesMax } = this.#init
     const through = Math.min(meta.index, raft.indexBefore(keepLogBytes))
-    // The log is in memory, so it can't wait for ever for a member or for the archive.
+    // The log is held in memory, so compaction can't wait forever for a member or for the archive.
     if (raft.logBytes >= holdLogBytesMax) return through
     return this.#archiving === 'failed' ? 0 : sender.limitCompaction(through, raft.status())
   }

@@ -29,17 +29,18 @@ export interface CoreDriverInit {
   applyBacklogBytesMax: number
   /** Called after each step that may have changed the role, the leader or the configuration. */
   observe: () => void
-  /** Called after entries were applied and the core was told. */
+  /** Called after entries have been applied and the core has been notified. */
   applied: (entries: readonly Entry[], results: readonly (Uint8Array | undefined)[]) => void
-  /** Called after a received snapshot replaced the state. */
+  /** Called after a received snapshot has replaced the state. */
   adopted: (index: number) => void
   /** Called when the replica can't continue. Nothing is acknowledged after that. */
   failed: (error: unknown) => void
 }
 
 /**
- * Drives the core: send, persist, acknowledge, apply. One batch at a time is written to the disk.
- * Work that arrives meanwhile goes into the next batch, so a slower disk makes larger batches.
+ * Drives the core's `Ready` loop: send, persist, acknowledge, apply. Only one batch is written to
+ * disk at a time. Work that arrives in the meantime joins the next batch, so a slower disk results
+ * in larger batches.
  */
 export class CoreDriver {
   readonly #components: CoreDriverComponents
@@ -51,11 +52,14 @@ export class CoreDriver {
   #writing = false
   #work: Promise<void> = Promise.resolve()
   /**
-   * A hard state whose only change is the commit index. It is saved with the next batch that must
-   * be synced.
+   * A hard state in which only the commit index has changed. It is saved with the next batch that
+   * must be synced.
    */
   #deferred: HardState | undefined
-  /** Monotonic time at which the current save, or the current call of the state machine, began. */
+  /**
+   * Monotonic time at which the current save started. `#applyingMs` is the same for the current
+   * `apply` call.
+   */
   #savingMs: number | undefined
   #applyingMs: number | undefined
   #saveMs = 0
@@ -82,7 +86,8 @@ export class CoreDriver {
           init.applied(entries, results)
           reads.applied()
           init.observe()
-          // After commands the core has no new work, and their callers already have the results.
+          // Applying commands creates no new work for the core, and their callers already have the
+          // results.
           if (entries.some(({ kind }) => kind === 'config')) this.wake()
         },
         failed: init.failed,
@@ -90,31 +95,34 @@ export class CoreDriver {
     )
   }
 
+  /** Duration of the last completed write to the log, in milliseconds. */
   get saveMs(): number {
     return this.#saveMs
   }
 
+  /** Duration of the last completed `apply` call, in milliseconds. */
   get applyMs(): number {
     return this.#applyMs
   }
 
-  /** For how long the oldest unfinished save or apply has been running, milliseconds. */
+  /** Time, in milliseconds, that the oldest unfinished save or apply has been running. */
   get diskStalledMs(): number {
     const nowMs = this.#components.clock.monotonicMs()
     return nowMs - Math.min(this.#savingMs ?? nowMs, this.#applyingMs ?? nowMs)
   }
 
   /**
-   * True when too many committed entries wait to be applied. Nothing new should be accepted then.
+   * Whether too many committed entries are waiting to be applied. If so, no new entries should be
+   * accepted (backpressure).
    */
   get backlogged(): boolean {
     return this.#applier.backlogBytes > this.#init.applyBacklogBytesMax
   }
 
   /**
-   * Call it after the core was given a message, a proposal or a read. The work runs at the end of
-   * this event-loop turn, so that a hundred callers with separate sockets share one append and one
-   * batch.
+   * Schedules the core's pending work. Call this after passing it a message, a proposal or a read.
+   * The work runs at the end of the current event loop iteration, so that a hundred callers on
+   * separate sockets can share one append and one batch.
    */
   wake(): void {
     if (this.#woken || this.#stopped) return
@@ -122,12 +130,12 @@ export class CoreDriver {
     this.#components.timers.turn(() => this.#round())
   }
 
-  /** Stops taking new work. */
+  /** Stops the driver from starting new work. */
   stop(): void {
     this.#stopped = true
   }
 
-  /** Resolves when nothing is being written or applied any more. Call `stop` first. */
+  /** Resolves when all writes and applies in progress have finished. Call `stop` first. */
   async idle(): Promise<void> {
     await this.#work
     await this.#applier.idle()
@@ -149,8 +157,8 @@ export class CoreDriver {
   }
 
   /**
-   * Does the work that doesn't wait for the disk: sends the leader's appends, confirms reads, and
-   * applies entries that are on disk already.
+   * Performs the work that doesn't have to wait for the disk: sends the leader's appends, confirms
+   * reads, and applies entries that are already persisted.
    */
   #workWithoutDisk(): void {
     const { raft, reads } = this.#components
@@ -197,7 +205,8 @@ export class CoreDriver {
   async #save(ready: Ready): Promise<void> {
     const { hardState = this.#deferred, entries, snapshot, healed, damaged } = ready
     const { log, clock, receiver, metrics } = this.#components
-    // Entries that were handed out belong to the old state. Wait until they are applied.
+    // Entries that were already handed out belong to the old state, so wait until they have been
+    // applied.
     if (snapshot !== undefined) await this.#applier.idle()
     const startMs = clock.monotonicMs()
     this.#savingMs = startMs

@@ -4,7 +4,7 @@ import type { SnapshotMeta } from '../core/types.js'
 import type { StateInstall, StateMachine } from '../state-machine.js'
 import type { SnapshotMessage } from '../transport/transport.js'
 
-/** An install that Raft has accepted, while its batch isn't on disk yet. */
+/** A snapshot install that the core has accepted, but whose batch has not been persisted yet. */
 interface Adopting {
   install: StateInstall
   done: () => void
@@ -22,7 +22,8 @@ export class SnapshotReceiver {
   /** Tells the runner that the core has new work. */
   readonly #wake: () => void
   /**
-   * The install that the state machine is receiving. Invariant: no other install is ever adopted.
+   * The install that the state machine is currently receiving. Invariant: no other install is ever
+   * adopted.
    */
   #begun: StateInstall | undefined
   #adopting: Adopting | undefined
@@ -34,7 +35,8 @@ export class SnapshotReceiver {
   }
 
   /**
-   * @returns undefined when this replica needs nothing from the snapshot. See `Receiver.beginInstall`
+   * Starts or resumes receiving a snapshot. See `Receiver.beginInstall`.
+   * @returns undefined if this replica doesn't need the snapshot
    */
   async beginInstall(
     message: SnapshotMessage,
@@ -45,7 +47,7 @@ export class SnapshotReceiver {
     if (this.#isKnown(message)) return undefined
     if (this.#adopting !== undefined) throw busy()
     const { snapshot } = message
-    // If another install was under way, the state machine discards it, however far it was.
+    // If another install was in progress, the state machine discards it, however far it had come.
     if (this.#begun?.meta.index !== snapshot.index) this.#begun = undefined
     const install = await machine.install(snapshot, options)
     this.#begun = install
@@ -53,15 +55,17 @@ export class SnapshotReceiver {
   }
 
   /**
-   * Whether the snapshot can't replace anything here: it is older than this log, or comes from a
-   * leader of an earlier term. The core then only answers the message.
+   * Checks whether a snapshot is obsolete, because this log already covers it or it comes from a
+   * leader of an earlier term. The core then only replies to the message.
    */
   #isKnown({ term, snapshot }: SnapshotMessage): boolean {
     const { raft } = this.#components
     return raft.diverged || term < raft.term || snapshot.index <= raft.committed
   }
 
-  /** See `Receiver.finishInstall`. */
+  /**
+   * Completes a received snapshot and passes its message to the core. See `Receiver.finishInstall`.
+   */
   async finishInstall(message: SnapshotMessage, install: StateInstall | undefined): Promise<void> {
     const { raft } = this.#components
     const { index } = message.snapshot
@@ -94,7 +98,7 @@ export class SnapshotReceiver {
     })
   }
 
-  /** The generation to record in the batch with this snapshot. */
+  /** Returns the state machine generation to record in the batch that contains this snapshot. */
   generation(meta: SnapshotMeta): number {
     assert(
       this.#adopting?.install.meta.index === meta.index,
@@ -103,7 +107,10 @@ export class SnapshotReceiver {
     return this.#adopting.install.generation
   }
 
-  /** Replaces the old state with the new one. Call it once the batch is on disk. */
+  /**
+   * Replaces the current state with the received snapshot. Call this once its batch has been
+   * persisted.
+   */
   async adopt(): Promise<void> {
     const { machine } = this.#components
     const adopting = this.#adopting
@@ -118,6 +125,10 @@ export class SnapshotReceiver {
     adopting.done()
   }
 
+  /**
+   * Stops accepting snapshots, and rejects the install that is waiting to be adopted, if any, with
+   * `reason`.
+   */
   close(reason: DpsError): void {
     this.#closed = reason
     this.#adopting?.failed(reason)

@@ -1,6 +1,6 @@
 import type { Metrics } from '../../observability/index.js'
 
-/** The runner's metrics. Without a registry they do nothing. */
+/** Callbacks that record the runner's metrics. They do nothing if there is no registry. */
 export interface RunnerMetrics {
   saved(ms: number): void
   applied(ms: number, entries: number): void
@@ -8,7 +8,7 @@ export interface RunnerMetrics {
   installed(): void
 }
 
-/** From a write to a fast SSD up to a stalled disk. */
+/** Histogram buckets, in seconds, ranging from a write to a fast SSD to a stalled disk. */
 const DISK_SECONDS = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 10]
 
 const NOTHING: RunnerMetrics = {
@@ -18,6 +18,10 @@ const NOTHING: RunnerMetrics = {
   installed: () => {},
 }
 
+/**
+ * Registers the runner's metrics and returns the callbacks that update them. Returns no-ops if
+ * `metrics` is undefined.
+ */
 export function runnerMetrics(
   metrics: Pick<Metrics, 'histogram' | 'counter'> | undefined,
 ): RunnerMetrics {

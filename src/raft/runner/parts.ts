@@ -1,4 +1,4 @@
-/** Creates the parts of a runner and connects them. */
+/** Creates the parts of a runner and wires them together. */
 import { DpsError } from '../../base/index.js'
 import type { NodeId } from '../core/configuration.js'
 import type { Raft, SnapshotOutcome } from '../core/raft.js'
@@ -28,18 +28,22 @@ export interface Parts {
   ticker: Ticker
 }
 
-/** The runner's components, with its metrics instead of the registry. */
+/** The runner's components, with `RunnerMetrics` in place of the metrics registry. */
 export interface PartsComponents extends Omit<RunnerComponents, 'metrics'> {
   metrics: RunnerMetrics
 }
 
 export interface PartsInit extends Omit<CoreDriverInit, 'applyBacklogBytesMax'> {
-  /** Unique across members and restarts. */
+  /** Prefix for read contexts. It must be unique across members and restarts. */
   nonce: string
   report: (id: NodeId, outcome: SnapshotOutcome) => void
   tick: () => void
 }
 
+/**
+ * Creates and connects the driver, ticker, read barriers, compactor and snapshot handlers for a
+ * Raft core.
+ */
 export function partsOf(
   raft: Raft,
   components: PartsComponents,
@@ -49,8 +53,8 @@ export function partsOf(
   const { log, machine, archive, transport, clock, timers, random, logger, metrics } = components
   const reads = new ReadBarriers({
     nonce,
-    // Only the first request to a leader can be lost for good: the leader repeats its own rounds
-    // with each heartbeat.
+    // Only the initial request to the leader can be lost permanently, because the leader repeats
+    // its own rounds with each heartbeat.
     retryTicks: 3 * init.heartbeatTicks,
     timeoutTicks: Math.ceil((init.readTimeoutMs ?? READ_TIMEOUT_MS) / init.tickMs),
     ask: (context) => askForRead(raft, context),
@@ -90,7 +94,10 @@ export function partsOf(
   return { raft, driver, reads, sender, receiver, ticker }
 }
 
-/** True when this node is the only member: it needs neither heartbeats nor elections. */
+/**
+ * Checks whether this node is the leader and the only member, in which case it needs neither
+ * heartbeats nor elections.
+ */
 function leadsAlone({ role, configuration: { voters, learners } }: Raft): boolean {
   return role === 'leader' && voters.length === 1 && learners.length === 0
 }
@@ -101,7 +108,7 @@ function askForRead(raft: Raft, context: string): boolean {
     raft.readIndex(context)
     return true
   } catch (error) {
-    // Too many reads are waiting. The request is repeated later.
+    // Too many reads are pending. The request will be retried later.
     if (error instanceof DpsError) return false
     throw error
   }

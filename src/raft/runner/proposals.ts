@@ -14,8 +14,8 @@ interface Waiting extends Proposed {
 }
 
 /**
- * The error for a proposal that may or may not have been, or still be, applied. It is safe to retry
- * it in the same session.
+ * Creates the error for a proposal whose outcome is unknown: it may have been applied, or may still
+ * be. Retrying it in the same client session is safe.
  */
 export function outcomeUnknown(why: string, cause?: unknown): DpsError {
   return new DpsError('UNAVAILABLE', `${why}: it is unknown whether the change was made`, {
@@ -24,17 +24,22 @@ export function outcomeUnknown(why: string, cause?: unknown): DpsError {
   })
 }
 
-/** The callers that wait for entries of this leadership, in the order of the log. */
+/** Tracks the pending proposals in log order, and settles each when its entry is applied. */
 export class Proposals {
-  /** Ascending by index, starting at `#head`. */
+  /** The pending proposals in ascending order of index, starting at `#head`. */
   #waiting: Waiting[] = []
   #head = 0
 
+  /** Number of pending proposals. */
   get size(): number {
     return this.#waiting.length - this.#head
   }
 
-  /** @param proposed its index must be higher than that of every waiting proposal */
+  /**
+   * Returns a promise that settles when the entry at the proposal's index is applied, or the
+   * deadline passes.
+   * @param proposed its index must be higher than that of every pending proposal
+   */
   wait({ index, term }: Proposed, deadline?: CallerDeadline): Promise<Settled> {
     return new Promise((resolve, reject) => {
       this.#waiting.push({ index, term, resolve, reject })
@@ -42,7 +47,10 @@ export class Proposals {
     })
   }
 
-  /** Settles the proposals of these entries, which were applied with these results. */
+  /**
+   * Settles the proposals for a batch of applied entries. A proposal is rejected if the entry at
+   * its index is from a different term.
+   */
   applied(entries: readonly Entry[], results: readonly (Uint8Array | undefined)[]): void {
     if (this.size === 0) return
     for (let at = 0; at < entries.length; at++) {
@@ -57,15 +65,15 @@ export class Proposals {
           new DpsError('UNAVAILABLE', 'the change was not made: another leader was elected'),
         )
     }
-    // Drop the settled part once it is more than half, so the list stays within twice the waiting
-    // proposals.
+    // Drop the settled prefix once it is more than half of the list, so that the list stays within
+    // twice the number of pending proposals.
     if (this.#head > this.#waiting.length / 2) {
       this.#waiting = this.#waiting.slice(this.#head)
       this.#head = 0
     }
   }
 
-  /** Rejects the proposals above `index`: it is unknown whether they will be committed. */
+  /** Rejects the proposals above `index`, because it is unknown whether they will be committed. */
   abandonAbove(index: number, error: () => DpsError): void {
     while (this.size > 0 && this.#waiting.at(-1)!.index > index) {
       this.#waiting.pop()!.reject(error())
@@ -73,8 +81,8 @@ export class Proposals {
   }
 
   /**
-   * Rejects the proposals up to `index`: a snapshot replaced their entries, so their results are
-   * unknown here.
+   * Rejects the proposals up to `index`. A snapshot has replaced their entries, so their results
+   * are unknown on this node.
    */
   abandonThrough(index: number, error: () => DpsError): void {
     while (this.size > 0 && this.#waiting[this.#head]!.index <= index) {

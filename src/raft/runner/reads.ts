@@ -1,7 +1,7 @@
 import { type DpsError, raceSignal } from '../../base/index.js'
 import type { ReadState } from '../core/types.js'
 
-/** Most rounds at once. Later callers share the next one. */
+/** Maximum number of concurrent ReadIndex rounds. Additional callers share the next round. */
 const ROUNDS_MAX = 4
 
 interface Reader {
@@ -11,43 +11,47 @@ interface Reader {
   reject: (reason: unknown) => void
 }
 
-/** Callers that share one confirmation. All of them called before it was requested. */
+/** A group of callers that share one ReadIndex request. All of them arrived before it was sent. */
 interface Group {
   readers: Reader[]
   /**
-   * An answer to any of these requests is valid, because each was sent after the callers had
-   * called.
+   * The contexts of the request and its retries. A reply to any of them is valid, because each was
+   * sent after all callers had arrived.
    */
   contexts: string[]
   askedAt: number
 }
 
 export interface ReadBarriersInit {
-  /** Makes contexts unique across members and restarts. */
+  /** Prefix that makes read contexts unique across members and restarts. */
   nonce: string
-  /** Ticks after which a request without an answer is repeated. */
+  /** Number of ticks after which a request without a reply is retried. */
   retryTicks: number
   timeoutTicks: number
-  /** Requests a confirmation. @returns false when that isn't possible now */
+  /**
+   * Sends a ReadIndex request with the given context.
+   * @returns false if that is not possible right now
+   */
   ask: (context: string) => boolean
-  /** The index up to which reads see the state. */
+  /** Returns the last applied index that is visible to reads. */
   appliedIndex: () => number
   timedOut: () => DpsError
 }
 
 /**
- * Linearizable reads. Each resolves once the state holds everything that was committed when it was
- * requested. Reads that arrive together share a round, and lost requests are repeated.
+ * Provides barriers for linearizable reads. Each barrier resolves once the local state includes
+ * everything that was committed when it was requested. Reads that arrive together share a round,
+ * and lost requests are retried.
  */
 export class ReadBarriers {
   readonly #init: ReadBarriersInit
-  /** Reads that no round was started for yet. */
+  /** Reads for which no round has been started yet. */
   #waiting: Reader[] = []
-  /** Groups with a request under way, by each of their contexts. */
+  /** Groups with an outstanding request, keyed by each of their contexts. */
   readonly #asked = new Map<string, Group>()
   /** The distinct groups in `#asked`, oldest first. */
   #groups: Group[] = []
-  /** Confirmed reads that wait until the state has applied their index. */
+  /** Confirmed reads that are waiting for the state machine to apply their index. */
   #confirmed: { index: number; readers: Reader[] }[] = []
   #counter = 0
   #now = 0
@@ -61,7 +65,7 @@ export class ReadBarriers {
     return this.#waiting.length + this.#groups.length + this.#confirmed.length > 0
   }
 
-  /** Resolves with the index that the read may be served from. */
+  /** Waits until a linearizable read can be served locally, and resolves with its read index. */
   wait(signal?: AbortSignal): Promise<number> {
     const { timeoutTicks } = this.#init
     const promise = new Promise<number>((resolve, reject) => {
@@ -70,7 +74,7 @@ export class ReadBarriers {
     return raceSignal(promise, signal)
   }
 
-  /** Starts a round for the waiting reads, unless too many rounds are under way. */
+  /** Starts a round for the waiting reads, unless too many rounds are already in progress. */
   startRound(): void {
     if (this.#waiting.length === 0 || this.#groups.length >= ROUNDS_MAX) return
     const group: Group = { readers: this.#waiting, contexts: [], askedAt: this.#now }
@@ -88,6 +92,10 @@ export class ReadBarriers {
     return true
   }
 
+  /**
+   * Accepts ReadIndex results from the core. The matching reads resolve once their index has been
+   * applied.
+   */
   confirm(reads: readonly ReadState[]): void {
     for (const { context, index } of reads) {
       const group = this.#asked.get(context)
@@ -103,7 +111,7 @@ export class ReadBarriers {
     this.#groups = this.#groups.filter((other) => other !== group)
   }
 
-  /** Resolves the confirmed reads whose index is applied now. */
+  /** Resolves the confirmed reads whose index has now been applied. */
   applied(): void {
     if (this.#confirmed.length === 0) return
     const applied = this.#init.appliedIndex()
@@ -116,8 +124,8 @@ export class ReadBarriers {
   }
 
   /**
-   * Repeats all requests as one group. Called when the leader changes, because the old leader will
-   * not answer.
+   * Requeues all outstanding requests as one group. Called when the leader changes, because the old
+   * leader will not reply.
    */
   restart(): void {
     const groups = this.#groups
@@ -125,7 +133,10 @@ export class ReadBarriers {
     this.#waiting = [...groups.flatMap(({ readers }) => readers), ...this.#waiting]
   }
 
-  /** Advances time by one tick: repeats unanswered requests, and rejects reads that timed out. */
+  /**
+   * Advances time by one tick: retries requests that have had no reply, and rejects reads that have
+   * timed out.
+   */
   tick(): void {
     this.#now++
     for (const group of this.#groups) {
@@ -138,7 +149,10 @@ export class ReadBarriers {
       confirmed.readers = this.#withoutExpired(confirmed.readers)
   }
 
-  /** Rejects the readers that timed out and returns the others. They are sorted by deadline. */
+  /**
+   * Rejects the readers that have timed out, and returns the rest. `readers` must be sorted by
+   * deadline.
+   */
   #withoutExpired(readers: Reader[]): Reader[] {
     let late = 0
     while (late < readers.length && readers[late]!.deadline <= this.#now) {
@@ -147,6 +161,7 @@ export class ReadBarriers {
     return late === 0 ? readers : readers.slice(late)
   }
 
+  /** Rejects all pending reads, whether or not they have been confirmed. */
   abandon(error: () => DpsError): void {
     this.restart()
     const confirmed = this.#confirmed.flatMap(({ readers }) => readers)

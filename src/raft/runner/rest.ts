@@ -1,11 +1,17 @@
-/** Lets a replica wake less often while nothing is committed. The core gets the same ticks, only in groups. */
+/**
+ * Reduces a replica's wakeups while nothing is being committed. The core still gets the same ticks,
+ * but in batches.
+ */
 import type { MonotonicClock } from '../../base/index.js'
 import type { Raft } from '../core/raft.js'
 import type { ReadBarriers } from './reads.js'
 import type { RunnerInit } from './types.js'
 
 const REST_AFTER_MS = 10_000
-/** Far below the seconds after which a silent member counts as away. */
+/**
+ * Maximum time, in milliseconds, that an idle leader's ticks are batched. It is far below the
+ * several seconds after which an unresponsive member counts as offline.
+ */
 const GROUP_MS_MAX = 500
 
 export interface RestComponents {
@@ -15,8 +21,9 @@ export interface RestComponents {
 }
 
 /**
- * A follower defers the ticks before its earliest election, so it notices a silent leader as soon as ever. A leader
- * defers every second heartbeat, as long as two fit into an election timeout.
+ * Creates the function that computes how many ticks an idle replica may defer. A follower defers
+ * the ticks before its earliest possible election, so it detects a failed leader just as quickly. A
+ * leader defers every second heartbeat, as long as two still fit into an election timeout.
  *
  * @returns a function for `TickerInit.deferrable`
  */

@@ -1,4 +1,23 @@
-/** Runs one replica: connects the core with its disk, its state machine and its transport. */
+/**
+ * Runs one Raft replica by connecting the core, which performs no I/O, to the log store, the state
+ * machine, the transport and the clock.
+ *
+ * The runner owns the replica's lifecycle and its asynchronous API: proposals, read barriers and
+ * leadership transfer. The rest is delegated to its parts (parts.ts): the driver runs the `Ready`
+ * loop, the ticker supplies time, and the snapshot sender and receiver catch up lagging members.
+ *
+ * Invariants:
+ * - A proposal resolves only after a majority has persisted it and it has been applied locally. If
+ *   leadership is lost or the replica stops before it is committed, it is rejected with an unknown
+ *   outcome.
+ * - The replica is fail-stop. An error from the disk or the state machine, or a broken invariant,
+ *   stops it permanently, because it could no longer keep what it acknowledges.
+ * - Memory is bounded by backpressure. While too many committed entries are waiting to be applied,
+ *   proposals are rejected and incoming entries are dropped.
+ *
+ * A leader that is stopping, or whose disk has stalled, transfers leadership to the most up-to-date
+ * reachable voter, so that the cluster can continue without waiting for an election timeout.
+ */
 import {
   type AbortOptions,
   AssertionError,
@@ -28,21 +47,33 @@ import type {
 } from './types.js'
 
 /**
- * Followers may learn a new commit index one tick later. Under load this halves the number of
- * messages for each proposal.
+ * Number of ticks by which announcing a new commit index to followers may be delayed. Under load,
+ * this halves the number of messages per proposal.
  */
 const ANNOUNCE_TICKS = 1
-/** About 15 small commands. Applied together, each takes a fraction of the CPU time, and delays no acknowledgement. */
+/**
+ * Number of entry bytes (about 15 small commands) after which an append announces the commit index.
+ * Applying commands in batches takes a fraction of the CPU time, and delays no acknowledgement.
+ */
 const ANNOUNCE_BYTES = 8 * 1024
-/** Longer than any write to a working disk; bulk writes may delay one for seconds. */
+/**
+ * Time, in milliseconds, after which a disk counts as stalled. It is longer than any write to a
+ * healthy disk, even though bulk writes can delay one for seconds.
+ */
 const STUCK_DISK_MS = 10_000
-/** The least time for a handover. Elections may be much shorter, but the machine may be busy. */
+/**
+ * Minimum time, in milliseconds, allowed for a leadership transfer on shutdown. The election
+ * timeout may be much shorter, but the machine may be busy.
+ */
 const HAND_OVER_MS_MIN = 500
 
-/** Time between two warnings about invalid messages, so that a member can't flood the log. */
+/**
+ * Minimum time, in milliseconds, between warnings about invalid messages, so that a member can't
+ * flood the log.
+ */
 const WARN_EVERY_MS = 10_000
 
-/** The state that the listeners were last told. */
+/** The state that was last reported to the listeners. */
 interface Seen {
   role: Role
   term: number
@@ -52,10 +83,14 @@ interface Seen {
   diverged: boolean
 }
 
+/**
+ * A running Raft replica. Replicates commands to the cluster, applies them to the state machine,
+ * and provides linearizable reads.
+ */
 export class RaftRunner implements Part {
   readonly serviceId = 'raft'
   readonly id: NodeId
-  /** Resolves with the reason when the replica has to stop for good. Otherwise it stays pending. */
+  /** Resolves with the error if the replica fails permanently. Otherwise, it never settles. */
   readonly failed: Promise<DpsError>
 
   readonly #components: RunnerComponents
@@ -63,7 +98,7 @@ export class RaftRunner implements Part {
   readonly #proposals = new Proposals()
   readonly #changes: Changes
   readonly #metrics: RunnerMetrics
-  /** Monotonic time at which each member was last heard of. */
+  /** Monotonic time of the last message from each member. */
   readonly #heardMs = new Map<NodeId, number>()
   #state: RunnerState = 'new'
   #failure: DpsError | undefined
@@ -86,9 +121,10 @@ export class RaftRunner implements Part {
   }
 
   /**
-   * Opens the log and the state, and joins the other members.
+   * Opens the log and the state machine, and connects to the other members. If this fails,
+   * everything is closed again.
    *
-   * @throws DATA_LOSS when the data on disk can't be trusted. After an error everything is closed.
+   * @throws DATA_LOSS if the data on disk can't be trusted
    */
   async start(): Promise<void> {
     assert(this.#state === 'new', 'a runner starts once')
@@ -151,9 +187,9 @@ export class RaftRunner implements Part {
   }
 
   /**
-   * Hands the leadership over if possible, within a limited time. Then finishes the work that has
-   * started and closes everything. Proposals that are not committed by then reject with an unknown
-   * outcome. Every call resolves when everything is closed.
+   * Stops the replica. A leader first tries, for a limited time, to transfer leadership. Then the
+   * work in progress is finished and everything is closed. Proposals that are not committed by then
+   * reject with an unknown outcome. Idempotent: every call resolves once everything is closed.
    */
   stop(): Promise<void> {
     const parts = this.#parts
@@ -184,7 +220,7 @@ export class RaftRunner implements Part {
     this.#changes.emit()
   }
 
-  /** Stops the ticker, the driver and all transfers. */
+  /** Stops the ticker, the driver and all snapshot transfers. */
   #stopParts({ ticker, driver, sender, receiver }: Parts, reason: DpsError): void {
     ticker.stop()
     driver.stop()
@@ -193,8 +229,8 @@ export class RaftRunner implements Part {
   }
 
   /**
-   * Hands the leadership over when this leader's disk doesn't answer. The other members can then
-   * commit entries without it.
+   * Transfers leadership if this leader's disk has stalled, so that the other members can commit
+   * entries without it.
    */
   #handOverIfStuck({ raft, driver }: Parts): void {
     const { stuckDiskMs = STUCK_DISK_MS } = this.#init
@@ -218,7 +254,10 @@ export class RaftRunner implements Part {
     if (!moved) this.#components.logger.warn({ target }, 'stopping before another member leads')
   }
 
-  /** The voter with the longest log among those that were heard of recently. */
+  /**
+   * Picks the target for a leadership transfer: the voter with the longest log among those that
+   * responded recently.
+   */
   #successor(): NodeId | undefined {
     const { role, members, configuration } = this.#running().raft.status()
     if (role !== 'leader') return undefined
@@ -232,20 +271,20 @@ export class RaftRunner implements Part {
   }
 
   /**
-   * Appends a command at the leader. Resolves when a majority has it on disk and it is applied
-   * here.
+   * Proposes a command on the leader. Resolves once a majority has persisted it and it has been
+   * applied locally.
    *
-   * @throws NotLeaderError, or INVALID_ARGUMENT when the command is too large: nothing was appended
-   * @throws RESOURCE_EXHAUSTED when too many proposals wait already: nothing was appended, retry
-   * later
-   * @throws UNAVAILABLE in other cases: the command may or may not have been, or still be, applied
-   * @throws the reason of the signal or of `options.deadline`: the outcome is unknown too
+   * @throws NotLeaderError, or INVALID_ARGUMENT if the command is too large. Nothing was appended
+   * @throws RESOURCE_EXHAUSTED if too many proposals are pending. Nothing was appended, so retry
+   *   later
+   * @throws UNAVAILABLE in other cases. The command may have been applied, or may still be
+   * @throws the reason of the signal or of `options.deadline`. The outcome is unknown then too
    */
   propose(command: Uint8Array, options: ProposeOptions = {}): Promise<ProposeResult> {
     try {
       const proposed = this.#append((raft) => raft.propose(command)[0]!, options)
-      // Only one promise for each call: thousands may wait, and the garbage collector copies all of
-      // them.
+      // Create only one promise per call, because thousands may be pending and the garbage
+      // collector copies all of them.
       const settled = this.#proposals.wait(proposed, options.deadline)
       // The state machine returns a result for every command.
       return raceSignal(settled as Promise<ProposeResult>, options.signal)
@@ -255,9 +294,9 @@ export class RaftRunner implements Part {
   }
 
   /**
-   * Changes the configuration at the leader. Resolves when the change is in effect here.
+   * Proposes a configuration change on the leader. Resolves once the change is in effect locally.
    *
-   * @throws as `propose`, and ABORTED while another change is under way
+   * @throws the same errors as `propose`, and ABORTED while another change is in progress
    */
   async proposeChange(
     change: ConfigurationChange,
@@ -282,11 +321,12 @@ export class RaftRunner implements Part {
   }
 
   /**
-   * Resolves when the local state holds everything that any member had committed at the time of the
-   * call. Lost messages and changes of leader are handled by retries.
+   * Waits until the local state includes everything that any member had committed at the time of
+   * the call. Retries automatically if messages are lost or the leader changes.
    *
-   * @returns an index that the state has applied
-   * @throws UNAVAILABLE when no majority answered in time; the signal's reason
+   * @returns an index that the state machine has applied
+   * @throws UNAVAILABLE if a majority did not respond in time, or the signal's reason if it is
+   *   aborted
    */
   async readBarrier(options: AbortOptions = {}): Promise<number> {
     options.signal?.throwIfAborted()
@@ -299,11 +339,11 @@ export class RaftRunner implements Part {
   }
 
   /**
-   * Moves the leadership to `target`. Works on every member; resolves when the target is the
-   * leader.
+   * Transfers leadership to `target`, and resolves once it is the leader. Can be called on any
+   * member.
    *
-   * @throws FAILED_PRECONDITION when the target is not a voter; UNAVAILABLE when it didn't take
-   * over in time
+   * @throws FAILED_PRECONDITION if the target is not a voter
+   * @throws UNAVAILABLE if the target did not become the leader in time
    */
   async transfer(target: NodeId, options: AbortOptions = {}): Promise<void> {
     options.signal?.throwIfAborted()
@@ -323,24 +363,30 @@ export class RaftRunner implements Part {
     if (!moved) throw new DpsError('UNAVAILABLE', `${target} did not become the leader in time`)
   }
 
-  /** At the leader: sends the commit index to this member now, because it is waiting for an entry. */
+  /**
+   * Sends the commit index immediately to a member that is waiting for an entry. Only has an effect
+   * on the leader.
+   */
   announceCommit(id: NodeId): void {
     this.#passToCore(() => this.#running().raft.announceCommit(id))
   }
 
-  /** Starts an election at once, as if the election timeout had passed. */
+  /** Starts an election immediately, as if the election timeout had expired. */
   campaign(): void {
     const { raft, driver } = this.#running()
     this.#callCore(() => raft.campaign())
     driver.wake()
   }
 
-  /** The error that has stopped the replica for good. Undefined if there is none. */
+  /** The error that permanently stopped the replica, or undefined if it has not failed. */
   get failure(): DpsError | undefined {
     return this.#failure
   }
 
-  /** @throws UNAVAILABLE before `start` */
+  /**
+   * Returns the replica's Raft status, lifecycle state and recent timings.
+   * @throws UNAVAILABLE if the replica has not been started
+   */
   status(): RunnerStatus {
     const parts = this.#parts
     if (parts === undefined) throw this.#unavailable()
@@ -360,8 +406,9 @@ export class RaftRunner implements Part {
   }
 
   /**
-   * Calls the listener when the state, role, term, leader or configuration changed, and when this
-   * node turns out to be set back or diverged. @returns a function that removes the listener
+   * Registers a listener that is called when the state, role, term, leader or configuration
+   * changes, and when this node turns out to have been rolled back or to have diverged.
+   * @returns a function that removes the listener
    */
   onChange(listener: () => void): () => void {
     return this.#changes.on(listener)
@@ -393,13 +440,14 @@ export class RaftRunner implements Part {
   }
 
   #receive(message: Message): void {
-    // Snapshots arrive with their bytes through `finishInstall`. Messages for another id were meant for
-    // an earlier incarnation of this node.
+    // Snapshots arrive together with their data through `finishInstall`. Messages for another ID
+    // were meant for an earlier incarnation of this node.
     if (!this.#isLive || message.to !== this.id || message.type === 'snapshot') return
     const { raft, driver } = this.#running()
     const { from } = message
     this.#heardMs.set(from, this.#components.clock.monotonicMs())
-    // Drop entries while too many wait to be applied, to limit memory. The leader sends them again.
+    // To limit memory, drop entries while too many are waiting to be applied. The leader will
+    // resend them.
     if (message.type === 'append' && message.entries.length > 0 && driver.backlogged) return
     this.#passToCore(() => {
       const defect = raft.step(message)
@@ -447,7 +495,10 @@ export class RaftRunner implements Part {
     }
   }
 
-  /** Calls the core for a caller, who receives its DpsErrors. Any other error stops the replica. */
+  /**
+   * Calls the core on behalf of a caller, who receives any DpsError. Any other error also stops the
+   * replica.
+   */
   #callCore<T>(call: () => T): T {
     try {
       this.#parts?.ticker.catchUp()
@@ -459,7 +510,8 @@ export class RaftRunner implements Part {
   }
 
   /**
-   * Stops the replica for good: it might not be able to keep what it acknowledges after this point.
+   * Stops the replica permanently after an error, because it might no longer be able to keep what
+   * it acknowledges.
    */
   #fail(thrown: unknown): void {
     if (!this.#isLive) return
@@ -482,8 +534,8 @@ export class RaftRunner implements Part {
   }
 
   /**
-   * Checks whether role, term, leader or configuration changed, and updates everything that depends
-   * on them.
+   * Checks whether the role, term, leader or configuration has changed, and updates everything that
+   * depends on them.
    */
   #observe(): void {
     if (!this.#isLive) return
@@ -502,7 +554,7 @@ export class RaftRunner implements Part {
     if (seen !== undefined && seen.leader !== leader) this.#metrics.leaderChanged()
     if (!same) {
       if (seen?.role === 'leader') {
-        // Committed entries stay committed, and their results still arrive.
+        // Committed entries stay committed, so their proposals still get results.
         this.#proposals.abandonAbove(raft.committed, () => outcomeUnknown('leadership was lost'))
         sender.abort()
       }

@@ -19,34 +19,41 @@ export interface SnapshotSenderComponents {
 
 export interface SnapshotSenderInit {
   /**
-   * Time for which an interrupted transfer is kept. If it isn't requested again by then, it is given up.
+   * Time, in milliseconds, to keep an interrupted transfer. If it is not resumed by then, it is
+   * abandoned.
    */
   idleMs: number
-  /** Called once for each `send`, unless it was aborted. */
+  /** Called with the outcome of each `send`, unless the transfer was aborted. */
   report: (id: NodeId, outcome: SnapshotOutcome) => void
 }
 
-/** The transfer to one member, across all its interruptions. */
+/** A snapshot transfer to one member, which may span several interruptions. */
 interface Transfer {
   readonly message: SnapshotMessage
   readonly controller: AbortController
-  /** Stays open between interruptions, because only the same state can be resumed. */
+  /**
+   * The open snapshot. It is kept across interruptions, because a transfer can only resume with the
+   * same state.
+   */
   snapshot: StateSnapshot | undefined
-  /** Cancels the timer that gives the transfer up, or that reports its failure. */
+  /** Cancels the timer that abandons the transfer or reports its failure. */
   cancel: () => void
 }
 
 /**
- * Sends the leader's state to members that are too far behind for the log. One transfer for each
- * member.
+ * Sends snapshots of the leader's state to members that are too far behind to catch up from the
+ * log. There is at most one transfer per member.
  */
 export class SnapshotSender {
   readonly #components: SnapshotSenderComponents
   readonly #init: SnapshotSenderInit
   readonly #transfers = new Map<NodeId, Transfer>()
-  /** The members that have received a snapshot and not yet the entries after it, with its index. */
+  /**
+   * The snapshot index of each member that has received a snapshot, but not yet the entries after
+   * it.
+   */
   readonly #catchingUp = new Map<NodeId, number>()
-  /** Number of failures in a row, by member. */
+  /** Number of consecutive failures for each member. */
   readonly #failures = new Map<NodeId, number>()
 
   constructor(components: SnapshotSenderComponents, init: SnapshotSenderInit) {
@@ -55,10 +62,11 @@ export class SnapshotSender {
   }
 
   /**
-   * How far the log may be compacted, so that the receivers of snapshots still get the entries after them. A receiver for
-   * which the log is too short already keeps nothing in it.
+   * Returns the index up to which the log may be compacted, so that the recipients of snapshots can
+   * still get the entries that follow. A recipient for which the log is already too short doesn't
+   * hold compaction back.
    *
-   * @param through the result if nobody needs earlier entries
+   * @param through the result if no member needs earlier entries
    */
   limitCompaction(through: number, status: Pick<RaftStatus, 'firstIndex' | 'members'>): number {
     const isKept = (index: number) => index < through && index >= status.firstIndex - 1
@@ -72,8 +80,8 @@ export class SnapshotSender {
   }
 
   /**
-   * Starts or resumes the transfer to a member. The core asks again only after the last outcome was
-   * reported.
+   * Starts or resumes the transfer to a member. The core only requests it again after the previous
+   * outcome has been reported.
    */
   send(message: SnapshotMessage): void {
     const { to } = message
@@ -103,7 +111,8 @@ export class SnapshotSender {
       const { meta } = snapshot
       if (signal.aborted) void this.#close(transfer)
       else if (meta.index >= message.snapshot.index) {
-        // The state may be newer than what the core asked for. The receiver gets the newer one.
+        // The state may be newer than the snapshot that the core requested. If so, send the newer
+        // one.
         outcome = await transport.sendSnapshot({ ...message, snapshot: meta }, snapshot, { signal })
       }
     } catch (error) {
@@ -137,8 +146,8 @@ export class SnapshotSender {
     const failures = this.#failures.get(to) ?? 0
     this.#failures.set(to, failures + 1)
     void this.#close(transfer)
-    // Report the failure with a delay. Otherwise a receiver that refuses, for example because its
-    // disk is full, would be asked again with every heartbeat.
+    // Delay reporting the failure. Otherwise, a receiver that rejects the snapshot, for example
+    // because its disk is full, would be retried on every heartbeat.
     transfer.cancel = timers.after(
       backoffMs(failures, BACKOFF_BASE_MS, BACKOFF_MAX_MS, random),
       () => {
@@ -165,7 +174,10 @@ export class SnapshotSender {
     }
   }
 
-  /** Ends all transfers when the leadership is over. Their outcomes are not reported. */
+  /**
+   * Cancels all transfers without reporting their outcomes. Called when this node is no longer the
+   * leader.
+   */
   abort(): void {
     for (const [to, transfer] of this.#transfers) this.#drop(to, transfer)
     this.#failures.clear()

@@ -9,9 +9,12 @@ export interface StartComponents {
   machine: Pick<StateMachine, 'appliedIndex' | 'snapshot'>
 }
 
-/** The log and the state contradict each other, which no crash can cause: one of them has lost data. */
+/**
+ * Thrown when the log and the state machine contradict each other. No crash can cause this, so one
+ * of them has lost data.
+ */
 export class MismatchError extends DpsError {
-  /** The one that is missing entries which the other one knows of. */
+  /** Which of the two is missing entries that the other has seen. */
   readonly behind: 'log' | 'state'
 
   constructor(behind: 'log' | 'state', what: string) {
@@ -23,11 +26,11 @@ export class MismatchError extends DpsError {
 }
 
 /**
- * Determines what a replica starts from, given what its disk holds. If the state has to replace a
- * damaged log, the log store records that first.
+ * Determines a replica's starting state from the contents of its disk. If the state machine's data
+ * has to replace a damaged log, that is first recorded in the log store.
  *
- * @param nonce unique to this start; identifies the healing
- * @throws MismatchError
+ * @param nonce unique to this start, and used to identify its healing requests
+ * @throws MismatchError if the log and the state machine contradict each other
  */
 export async function raftStart(
   { log, machine }: StartComponents,
@@ -50,15 +53,19 @@ export async function raftStart(
   return complete
 }
 
-/** The entries of a damaged log that continue the state. The gap before them doesn't matter, because they were applied. */
+/**
+ * Returns the intact entries of a damaged log that directly follow the applied state. A gap before
+ * them doesn't matter, because those entries have been applied.
+ */
 function entriesAfter({ index, term }: SnapshotMeta, tail: readonly Entry[]): Entry[] {
   const at = index - (tail[0]?.index ?? 0)
   return tail[at]?.term === term ? tail.slice(at + 1) : []
 }
 
 /**
- * Whether a node without other members has provably lost nothing: it still has the entry with which its log was closed. A
- * member of a larger cluster lets its leader confirm that, and so needs no such proof.
+ * Checks whether a cluster's only member has provably lost nothing, because it still has the entry
+ * at which its log was closed. A member of a larger cluster needs no such proof, because its leader
+ * confirms that it has caught up.
  */
 function isComplete(
   { snapshot, entries }: RaftStart,
@@ -70,10 +77,13 @@ function isComplete(
   return isAlone && index === remains?.closedAt?.index && term === remains.closedAt.term
 }
 
-/** The relevant part of the log store's contents. */
+/** The parts of the log store's contents that determine the starting state. */
 type Found = Pick<LogContents, 'hardState' | 'snapshot' | 'entries'>
 
-/** For an undamaged log. Pure. */
+/**
+ * Computes the starting state from an intact log, without side effects.
+ * @throws MismatchError if the log and the applied index contradict each other
+ */
 export function startOf({ hardState, snapshot, entries }: Found, applied: number): RaftStart {
   const last = lastOf(snapshot, entries)
   checkState(applied, snapshot)
@@ -92,10 +102,11 @@ export function startOf({ hardState, snapshot, entries }: Found, applied: number
 }
 
 /**
- * For a damaged log. Pure.
+ * Computes the starting state, in healing mode, from a damaged log. Has no side effects.
  *
  * @param state describes what the state machine holds
- * @returns a start with `state` as its snapshot if the log doesn't contain the applied entries
+ * @returns the starting state. Its snapshot is `state` if the log doesn't contain the applied
+ *   entries
  */
 export function damagedStartOf(
   { hardState, snapshot, entries }: Found,
@@ -105,17 +116,16 @@ export function damagedStartOf(
   const applied = state.index
   checkState(applied, snapshot)
   const healing = `heal/${nonce}`
-  // Damage may bring back an older version of the log, from before its last entries were replaced.
-  // The terms then differ from those of the applied entries.
+  // Corruption may resurrect an older version of the log, from before its last entries were
+  // replaced. The terms then differ from those of the applied entries.
   const term = entries[applied - (entries[0]?.index ?? 0)]?.term ?? snapshot.term
   if (applied > lastOf(snapshot, entries) || term !== state.term) {
-    // Applied entries were committed, so the state can replace the entries that are lost.
+    // Applied entries are committed, so the state can stand in for the lost entries.
     const commit = applied
     return { hardState: { ...hardState, commit }, snapshot: state, entries: [], applied, healing }
   }
-  // The stored commit index may refer to entries that are lost. But applied entries are committed,
-  // and so is every configuration change except the last one, because each change waits for the one
-  // before it.
+  // The stored commit index may refer to lost entries. But applied entries are committed, and so is
+  // every configuration change except the last, because each change waits for the previous one.
   const changes = entries.filter(({ kind }) => kind === 'config')
   const commit = Math.max(applied, changes.at(-2)?.index ?? 0)
   return { hardState: { ...hardState, commit }, snapshot, entries, applied, healing }

@@ -3,17 +3,18 @@ import type { MonotonicClock, Timers } from '../../base/index.js'
 export interface TickerInit {
   tickMs: number
   /**
-   * After a pause, at most this many missed ticks are made up for; the rest of the time is ignored.
-   * With the number of ticks between two heartbeats, a busy node still keeps time, and a live
-   * leader is heard of before an election starts.
+   * Maximum number of missed ticks to replay after a pause; the rest of the time is skipped. If
+   * this equals the heartbeat interval, a busy node still keeps time, and it hears from a live
+   * leader before it would start an election.
    */
   catchUpTicks: number
   tick: () => void
   /** Checked after each tick. If it returns false, the ticker sleeps until `wake` is called. */
   needed: () => boolean
   /**
-   * The number of coming ticks that needn't be on time. They are made up for before the tick after
-   * them, or by `catchUp`. @default 0
+   * Returns the number of upcoming ticks that may be delayed. They are replayed before the next
+   * tick that is on time, or by `catchUp`.
+   * @default 0
    */
   deferrable?: () => number
 }
@@ -24,8 +25,8 @@ export interface TickerComponents {
 }
 
 /**
- * Calls `tick` at regular times. Before each tick it lets the sockets be read, so that a heartbeat
- * that has already arrived is handled before an election starts.
+ * Calls `tick` at regular intervals. Before each tick it lets pending socket I/O run, so that a
+ * heartbeat that has already arrived is handled before an election can start.
  */
 export class Ticker {
   readonly #components: TickerComponents
@@ -35,9 +36,9 @@ export class Ticker {
   #running = false
   #asleep = false
   #lagMs = 0
-  /** Ticks from `#nextMs` on for which the timer doesn't fire. */
+  /** Number of ticks, starting at `#nextMs`, that are deferred instead of firing the timer. */
   #deferred = 0
-  /** Counts the timers, so that one which was replaced has no effect. */
+  /** Sequence number of the current timer, so that a superseded timer has no effect. */
   #timerNumber = 0
 
   constructor(components: TickerComponents, init: TickerInit) {
@@ -45,24 +46,25 @@ export class Ticker {
     this.#init = init
   }
 
-  /** The greatest delay of a tick, in milliseconds. Halves with each tick. */
+  /** The recent peak delay of a tick, in milliseconds. It decays by half with each tick. */
   get lagMs(): number {
     return this.#lagMs
   }
 
+  /** Starts ticking. The first tick comes after a full interval. */
   start(): void {
     this.#running = true
     this.#begin()
   }
 
-  /** Resumes ticking if the ticker sleeps. The first tick comes after a full interval. */
+  /** Resumes ticking if the ticker is asleep. The first tick comes after a full interval. */
   wake(): void {
     if (this.#running && this.#asleep) this.#begin()
   }
 
   /**
-   * Call it before the core gets anything but a tick. Makes up for the deferred ticks that are due,
-   * and decides at the end of this turn which ticks can wait.
+   * Replays the deferred ticks that are due, and decides at the end of this event loop iteration
+   * which ticks can be deferred next. Call this before giving the core any input other than a tick.
    */
   catchUp(): void {
     if (this.#deferred === 0 || !this.#running) return
@@ -81,6 +83,7 @@ export class Ticker {
     this.#arm()
   }
 
+  /** Stops ticking and cancels the pending timer. */
   stop(): void {
     this.#running = false
     this.#cancel?.()
@@ -114,7 +117,7 @@ export class Ticker {
     const { tickMs, tick } = this.#init
     const passed = Math.floor((this.#components.clock.monotonicMs() - this.#nextMs) / tickMs)
     const due = Math.min(this.#deferred, Math.max(0, passed + 1))
-    // A timer that is late shows a pause, which may have begun before the deferred ticks.
+    // A late timer indicates a pause, which may have begun before the deferred ticks.
     const paused = Math.max(0, passed - this.#deferred)
     this.#deferred = 0
     this.#nextMs += due * tickMs

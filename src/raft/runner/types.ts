@@ -8,20 +8,25 @@ import type { LogStore } from '../log/log-store.js'
 import type { StateMachine } from '../state-machine.js'
 import type { Transport } from '../transport/transport.js'
 
-/** Keeps entries after they have left the log, so that the state can be rebuilt from them. */
+/**
+ * Retains entries after they have been compacted out of the log, so that the state can be rebuilt
+ * from them.
+ */
 export interface LogArchive {
-  /** Called at the start, with the log that the replica continues. */
+  /** Opens the archive on startup, given the log from which the replica resumes. */
   open(log: { snapshot: SnapshotMeta; entries: readonly Entry[] }): Promise<void>
   /**
-   * Called before a compaction, which waits for it. Resolves when the entries are durable outside of the log.
+   * Archives entries, and resolves once they are durable outside the log. Called before each
+   * compaction, which waits for it.
    *
-   * @param entries applied and contiguous. Earlier calls may have had some of them
+   * @param entries consecutive applied entries. They may overlap with those of earlier calls
    */
   keep(entries: readonly Entry[]): Promise<void>
 }
 
 /**
- * The runner opens and closes the log and the state machine, and starts and stops the transport.
+ * The runner's dependencies. The runner opens and closes the log and the state machine, and starts
+ * and stops the transport.
  */
 export interface RunnerComponents {
   log: LogStore
@@ -37,42 +42,53 @@ export interface RunnerComponents {
 
 export interface RunnerInit extends Omit<RaftInit, 'id' | 'start' | 'random'> {
   id: NodeId
-  /** The configuration at index 0. The same on every member, including those that joined later. */
+  /**
+   * The configuration at index 0. It is the same on every member, including those that joined
+   * later.
+   */
   boot: Configuration
   /**
-   * Length of a tick. An election starts after `electionTicks` to twice as many; heartbeats are
-   * sent every `heartbeatTicks`.
+   * Duration of one tick, in milliseconds. An election starts after between one and two times
+   * `electionTicks`, and heartbeats are sent every `heartbeatTicks`.
    */
   tickMs: number
   /**
-   * Size of the log that is kept for followers that are behind, in memory and on disk. @default 8
-   * MiB
+   * Amount of log, in bytes, to retain in memory and on disk for lagging followers.
+   * @default 8 MiB
    */
   keepLogBytes?: number
   /**
-   * The same limit while a snapshot is being sent, and until its receiver has the entries after it,
-   * and while the archive fails.
+   * Maximum log size, in bytes, up to which compaction may be held back. That happens while a
+   * snapshot is being sent, until its receiver has the entries after it, and while archiving fails.
    * @default 64 MiB
    */
   holdLogBytesMax?: number
   /**
-   * Most bytes that are committed but not applied yet; above this, nothing more is accepted.
+   * Maximum total size, in bytes, of the entries that are committed but not yet applied. Above this
+   * limit, no new entries are accepted.
    * @default 64 MiB
    */
   applyBacklogBytesMax?: number
   /**
-   * Time for a majority to confirm a read; after that it fails with UNAVAILABLE. @default 10,000
+   * Time, in milliseconds, for a majority to confirm a read before it fails with UNAVAILABLE.
+   * @default 10,000
    */
   readTimeoutMs?: number
-  /** Time that a stopping leader has to hand over. @default one election timeout, at least 500 */
+  /**
+   * Time, in milliseconds, that a stopping leader waits for its leadership transfer.
+   * @default one election timeout, at least 500
+   */
   handOverMs?: number
   /**
-   * A leader whose disk hasn't answered for this long hands over to another member. @default 10,000
+   * Time, in milliseconds, after which a leader with an unresponsive disk transfers leadership to
+   * another member.
+   * @default 10,000
    */
   stuckDiskMs?: number
   /**
-   * An interrupted snapshot transfer that isn't resumed within this time is given up. @default
-   * 60,000
+   * Time, in milliseconds, after which an interrupted snapshot transfer is abandoned if it has not
+   * been resumed.
+   * @default 60,000
    */
   snapshotIdleMs?: number
 }
@@ -81,29 +97,35 @@ export type RunnerState = 'new' | 'running' | 'stopping' | 'stopped' | 'failed'
 
 export interface RunnerStatus extends RaftStatus {
   state: RunnerState
-  /** The reason in state `failed`. The replica then acknowledges nothing any more. */
+  /**
+   * The error that stopped the replica, if `state` is `failed`. The replica then no longer
+   * acknowledges anything.
+   */
   failure: DpsError | undefined
   /**
-   * Milliseconds since each other member was last heard of. Members that were never heard of are
-   * missing.
+   * Milliseconds since the last message from each other member. Members that have never been heard
+   * from are omitted.
    */
   heardMs: Map<NodeId, number>
   /** The index up to which the state machine's data survives power loss. */
   durableIndex: number
-  /** For how many milliseconds the oldest unfinished write to the log or the state has been running. */
+  /**
+   * Time, in milliseconds, that the oldest unfinished write to the log or the state machine has
+   * been running.
+   */
   diskStalledMs: number
   timings: RunnerTimings
 }
 
-/** Durations in milliseconds, each for the last one that finished. */
+/** Durations, in milliseconds, of the most recently completed operations. */
 export interface RunnerTimings {
-  /** Writing one batch to the disk. */
+  /** Time taken to write the last batch to disk. */
   saveMs: number
-  /** Applying one batch of committed entries. */
+  /** Time taken to apply the last batch of committed entries. */
   applyMs: number
   /**
-   * The greatest delay of a tick, which shows how long the event loop was busy. Halves with each
-   * tick.
+   * The recent peak delay of a tick, which shows how long the event loop was busy. It decays by
+   * half with each tick.
    */
   tickLagMs: number
 }
@@ -111,13 +133,18 @@ export interface RunnerTimings {
 export interface ProposeResult {
   index: number
   term: number
-  /** The state machine's answer. */
+  /** The result that the state machine returned for the command. */
   result: Uint8Array
 }
 
-/** Limits how long a caller waits. Much cheaper for each call than an AbortSignal. */
+/**
+ * A deadline that limits how long a caller waits. It is much cheaper per call than an AbortSignal.
+ */
 export interface CallerDeadline {
-  /** Calls `giveUp` with the reason when the deadline passes. That has no effect on a settled call. */
+  /**
+   * Registers `giveUp` to be called with the reason when the deadline passes. This has no effect on
+   * a call that has already settled.
+   */
   onPassed(giveUp: (reason: unknown) => void): void
 }
 

@@ -1,6 +1,6 @@
 /**
- * Handles the streams that other members open to this node. Nothing is processed before the sender
- * is checked.
+ * Handles the streams that other members open to this node. Nothing is processed until the sender
+ * has been verified.
  */
 import type { Stream } from '@libp2p/interface'
 import type { Uint8ArrayList } from 'uint8arraylist'
@@ -20,22 +20,28 @@ import {
 } from './message-codec.js'
 import type { Receiver } from './transport.js'
 
-/** For an append. Raft limits appends to 1 MiB, or one larger entry. */
+/**
+ * Maximum size, in bytes, of an append's body. Raft limits an append to 1 MiB, or to a single
+ * larger entry.
+ */
 const APPEND_BYTES_MAX = 4 * 1024 * 1024
-/** Time from a refusal until the stream is closed, whatever the peer does. */
+/** Time, in milliseconds, after which a rejected stream is closed, whatever the peer does. */
 const REFUSED_MS = 2000
-/** Most streams that have not sent their hello yet. */
+/** Maximum number of streams that have not sent their hello yet. */
 const WITHOUT_HELLO_MAX = 64
-/** Time for the hello to arrive. */
+/** Time, in milliseconds, that a new stream has to send its hello. */
 const HELLO_MS = 5000
 
 export interface IncomingComponents {
   clock: WallClock
   log: Log
   clones: Clones
-  /** @throws DpsError with the reason why the stream is refused */
+  /**
+   * Verifies that a peer may send messages as the member given in its hello.
+   * @throws DpsError with the reason for rejecting the stream
+   */
   check(peerId: string, hello: Hello): void
-  /** Called when a new stream from a member was accepted. */
+  /** Called when a new stream from a member has been accepted. */
   onAccepted(from: NodeId): void
 }
 
@@ -47,10 +53,14 @@ interface MemberStream {
   timer: NodeJS.Timeout | undefined
 }
 
+/**
+ * Accepts inbound Raft streams, verifies their senders, replies to pings and passes messages to the
+ * receiver.
+ */
 export class Incoming {
   readonly #components: IncomingComponents
   readonly #withoutHello = new Set<MemberStream>()
-  /** One for each member. A new stream replaces the old one. */
+  /** The current stream of each member. A new stream replaces the old one. */
   readonly #byMember = new Map<NodeId, MemberStream>()
   #receiver: Pick<Receiver, 'receive'> | undefined
 
@@ -58,10 +68,12 @@ export class Incoming {
     this.#components = components
   }
 
+  /** Starts accepting streams and delivering their messages to `receiver`. */
   start(receiver: Pick<Receiver, 'receive'>): void {
     this.#receiver = receiver
   }
 
+  /** Aborts all inbound streams and stops accepting new ones. */
   stop(): void {
     this.#receiver = undefined
     const error = new DpsError('UNAVAILABLE', 'this replica stops')
@@ -80,6 +92,10 @@ export class Incoming {
     }
   }
 
+  /**
+   * Starts reading a new inbound stream, which must begin with a hello. Aborts the stream if the
+   * transport is stopped or too many handshakes are pending.
+   */
   accept(stream: Stream, peerId: string): void {
     if (this.#receiver === undefined || this.#withoutHello.size >= WITHOUT_HELLO_MAX) {
       stream.abort(new DpsError('UNAVAILABLE', 'this node accepts no Raft stream now'))
@@ -122,7 +138,7 @@ export class Incoming {
         throw new DpsError('INVALID_ARGUMENT', 'raft: the first frame must be a hello')
       this.#onHello(incoming, frame.hello)
     } else if (this.#byMember.get(hello.from) !== incoming) {
-      // The stream was refused or replaced. Ignore the frames that were still on their way.
+      // The stream was rejected or replaced. Ignore the frames that were still in flight.
     } else if (frame.kind === 'ping') {
       const { clock, clones } = this.#components
       clones.heard(hello.from)
@@ -161,7 +177,9 @@ export class Incoming {
     this.#components.onAccepted(hello.from)
   }
 
-  /** Sends the reason before closing, so that it appears in the other node's log. */
+  /**
+   * Rejects a stream. Sends the reason before closing, so that it appears in the other node's log.
+   */
   #refuse(incoming: MemberStream, error: DpsError): void {
     this.#forget(incoming)
     const { stream, writer } = incoming
@@ -187,8 +205,8 @@ export class Incoming {
 }
 
 /**
- * Copies the body. Entries stay in memory for a long time, so they must not keep the network's
- * buffers alive, nor share a slab of Node's buffer pool with short-lived data.
+ * Copies a frame's body into its own buffer. Entries stay in memory for a long time, so they must
+ * not keep network buffers alive, or share a slab of Node's buffer pool with short-lived data.
  */
 function ownCopy(body: Uint8ArrayList): Uint8Array {
   const copy = new Uint8Array(body.byteLength)

@@ -1,9 +1,9 @@
 /**
- * Carries Raft's messages between members over libp2p, with the protocol `/dps/raft`.
+ * Carries Raft messages between members over libp2p, using the `/dps/raft` protocol.
  *
- * Each member opens one long-lived stream to each other member, on a connection of its own. On a
- * shared connection, the transfer of chunks would delay heartbeats by more than an election
- * timeout. Snapshots are large too, so they use calls on the ordinary connection (`snapshots.ts`).
+ * Each member opens one long-lived stream to every other member, on a dedicated connection. On a
+ * shared connection, chunk transfers would delay heartbeats by more than an election timeout.
+ * Snapshots are large too, so they are sent as calls on the regular connection (`snapshots.ts`).
  */
 import {
   type AbortOptions,
@@ -30,8 +30,8 @@ import { SnapshotCalls } from './snapshots.js'
 import type { Receiver, SnapshotMessage, Transport } from './transport.js'
 
 /**
- * Time for which an unused stream to a node that is not a member stays open. It carries answers to that
- * node's messages.
+ * Idle timeout, in milliseconds, of a stream to a non-member. Such a stream only carries replies to
+ * that node's messages.
  */
 const IDLE_MS = 30_000
 
@@ -54,28 +54,35 @@ export interface Libp2pTransportComponents {
 }
 
 export interface Libp2pTransportInit extends Partial<LinkSettings> {
-  /** The id of this replica. */
+  /** The Raft ID of this replica. */
   id: NodeId
-  /** Nodes of other clusters are refused. */
+  /** The ID of this cluster. Nodes from other clusters are rejected. */
   clusterId: string
-  /** The newest known multiaddrs of a member. Empty: use those that the host knows. */
+  /**
+   * Returns the latest known multiaddrs of a member. If the list is empty, the host's known
+   * addresses are used.
+   */
   addresses(id: NodeId): readonly string[]
   /**
-   * Whether to accept messages from this node although Raft's configuration here doesn't contain
-   * it. A node that has just joined knows its leader only from its invitation.
+   * Decides whether to accept messages from a node that is not in the local Raft configuration. A
+   * node that has just joined knows its leader only from its invitation.
    */
   isMember(id: NodeId): boolean
   /** Called every few seconds with the time on a member's wall clock. */
   onClock?(id: NodeId, clockMs: number): void
 }
 
+/**
+ * The libp2p implementation of `Transport`. It keeps a dedicated outbound connection to each
+ * member.
+ */
 export class Libp2pTransport implements Transport {
   readonly #components: Required<Omit<Libp2pTransportComponents, 'metrics'>>
   readonly #init: Libp2pTransportInit
   readonly #settings: LinkSettings
   readonly #incoming: Incoming
   readonly #clones: Clones
-  /** See `Hello`. */
+  /** The random number that identifies this run of the node. See `Hello`. */
   readonly #instance: number
   readonly #snapshots: SnapshotCalls
   readonly #links = new Map<NodeId, MemberLink>()
@@ -118,6 +125,10 @@ export class Libp2pTransport implements Transport {
     this.#measure(metrics)
   }
 
+  /**
+   * Registers the protocol handlers and starts connecting to the members. Incoming messages are
+   * passed to `receiver`.
+   */
   async start(receiver: Receiver): Promise<void> {
     const { streams } = this.#components
     this.#receiver = receiver
@@ -138,6 +149,7 @@ export class Libp2pTransport implements Transport {
     this.#sweep()
   }
 
+  /** Closes all Raft streams, cancels snapshot transfers and unregisters the protocol handlers. */
   async stop(): Promise<void> {
     this.#receiver = undefined
     this.#cancelSweep()
@@ -148,11 +160,19 @@ export class Libp2pTransport implements Transport {
     await this.#snapshots.stop()
   }
 
+  /**
+   * Queues messages for their recipients without blocking. Messages that can't be queued are
+   * dropped.
+   */
   send(messages: readonly Message[]): void {
     if (this.#receiver === undefined) return
     for (const message of messages) this.#link(message.to)?.send(message)
   }
 
+  /**
+   * Transfers a snapshot over the regular connection and returns the outcome. See
+   * {@link Transport.sendSnapshot}.
+   */
   sendSnapshot(
     message: SnapshotMessage,
     snapshot: StateSnapshot,
@@ -161,6 +181,10 @@ export class Libp2pTransport implements Transport {
     return this.#snapshots.send(message, snapshot, options)
   }
 
+  /**
+   * Updates the member list: connects to new members, and closes the streams of nodes that are no
+   * longer accepted.
+   */
   setMembers(members: Iterable<NodeId>): void {
     this.#members = new Set(members)
     this.#members.delete(this.#init.id)
@@ -169,11 +193,15 @@ export class Libp2pTransport implements Transport {
     if (this.#receiver !== undefined) for (const id of this.#members) this.#link(id)
   }
 
+  /**
+   * Returns the member IDs, possibly including this node's own, that two running nodes are
+   * currently using.
+   */
   clones(): NodeId[] {
     return this.#clones.list()
   }
 
-  /** The connection to each member, for status and measurements. */
+  /** Returns the status of the connection to each member, for status output and metrics. */
   links(): Map<NodeId, LinkStatus> {
     return new Map([...this.#links].map(([id, link]) => [id, link.status()]))
   }
@@ -182,7 +210,11 @@ export class Libp2pTransport implements Transport {
     return this.#members.has(id) || this.#init.isMember(id)
   }
 
-  /** @throws the reason why this stream or call is refused */
+  /**
+   * Verifies that a hello is addressed to this node and cluster, and comes from a known member
+   * whose ID matches the peer.
+   * @throws the reason for rejecting the stream or call
+   */
   #check(peerId: string, { clusterId, from, to }: Hello): void {
     const { id } = this.#init
     if (clusterId !== this.#init.clusterId) {
@@ -197,8 +229,8 @@ export class Libp2pTransport implements Transport {
   }
 
   /**
-   * Returns the link to a node, and opens one if there is none. Nodes that are not members get
-   * their answers this way too.
+   * Returns the link to a node, creating it if necessary. Replies to non-members are sent this way
+   * too.
    */
   #link(id: NodeId): MemberLink | undefined {
     if (id === this.#init.id) return undefined

@@ -1,4 +1,4 @@
-/** Sends messages to one member, through a long-lived stream on a connection of its own. */
+/** Sends messages to one member over a long-lived stream on a dedicated connection. */
 import {
   backoffMs,
   type Clock,
@@ -19,30 +19,40 @@ import { decodeFrame, encodeHello, encodeMessage, encodePing, type Hello } from 
 export const RAFT_PROTOCOL = protocolId('raft')
 export const RAFT_HEADER_BYTES_MAX = 64 * 1024
 /**
- * Most messages that are kept while the stream is being opened. The newest ones stay: enough for an
- * election.
+ * Maximum number of messages queued while the stream is opening. The newest are kept, which is
+ * enough for an election.
  */
 const WAITING_MAX = 64
 const FRAME_OVERHEAD_BYTES = 64
-/** A dial that takes longer has probably lost its first packet. */
+/** Time, in milliseconds, after which a dial has probably lost its first packet. */
 const LOST_DIAL_MS = 500
 /**
- * If an answer is overdue for this long, the network was interrupted or the member was suspended.
+ * Time, in milliseconds, that a pong must be overdue before the link assumes that the network was
+ * interrupted or the member was suspended.
  */
 const SILENCE_MS = 3_000
-/** Without a sign of trouble, pings are this many times rarer. They then mostly compare the clocks. */
+/**
+ * Multiplier for the ping interval while there is no sign of trouble. Pings then mostly serve to
+ * compare clocks.
+ */
 const CALM_PING_FACTOR = 5
-/** The same for a stream that is older than {@link IDLE_AFTER_MS}, and has carried no entries in that time. */
+/**
+ * Multiplier for the ping interval on a stream that has been open for {@link IDLE_AFTER_MS} without
+ * carrying any entries.
+ */
 const IDLE_PING_FACTOR = 15
 const IDLE_AFTER_MS = 60_000
 
 export interface LinkSettings {
-  /** Most bytes that the connection hasn't accepted yet. Further messages are dropped. */
+  /** Maximum number of bytes queued for the connection. Messages beyond this limit are dropped. */
   queueBytesMax: number
   openTimeoutMs: number
-  /** Time between pings while messages are sent to the member, and none comes from it. */
+  /**
+   * Ping interval, in milliseconds, while messages are being sent to the member but none are
+   * received from it.
+   */
   pingEveryMs: number
-  /** The connection is closed when a ping isn't answered within this time. */
+  /** Time, in milliseconds, to wait for a pong before closing the connection. */
   pingTimeoutMs: number
   retryMinMs: number
   retryMaxMs: number
@@ -58,13 +68,13 @@ export interface LinkComponents {
   onDropped(): void
   /** Called with the current time on the member's wall clock. */
   onClock(clockMs: number): void
-  /** Called when the member sees a second running node with this node's id. */
+  /** Called when the member reports a second running node with this node's ID. */
   onCloned(): void
 }
 
 export interface LinkStatus {
   connected: boolean
-  /** Round trip time of the last ping. Pings take the same way as heartbeats. */
+  /** Round-trip time of the last ping, in milliseconds. Pings take the same path as heartbeats. */
   rttMs: number | undefined
   queuedBytes: number
 }
@@ -72,20 +82,24 @@ export interface LinkStatus {
 interface Open {
   own: ReservedStream
   writer: FrameWriter
-  /** True once the peer has answered, which shows that it accepts our messages. */
+  /** True once the peer has replied to a ping, which shows that it accepts this node's messages. */
   answered: boolean
   pingNumber: number
   pingSentMs: number
   waitsForPong: boolean
 }
 
+/**
+ * The outbound connection to one member. It detects failures with pings, and reconnects with
+ * exponential backoff.
+ */
 export class MemberLink {
   readonly #components: LinkComponents
   readonly #settings: LinkSettings
   readonly #hello: Hello
   readonly #stopping = new AbortController()
   #open: Open | undefined
-  /** Messages that wait for the stream to open. */
+  /** Messages waiting for the stream to open. */
   #waiting: Message[] = []
   #hadOtherFormat = false
   #attempting = false
@@ -94,17 +108,20 @@ export class MemberLink {
   #cancelPing: () => void = () => {}
   #queuedBytes = 0
   #rttMs: number | undefined
-  /** The last refusal, so that the same reason is logged only once. */
+  /** The reason for the last rejection, so that the same reason is only logged once. */
   #refusal = ''
   /** Monotonic time of the last `send`. */
   lastSendMs: number
   /** Monotonic time of the member's last message or pong. */
   #heardMs = 0
-  /** Monotonic time at which the stream was opened, or last carried entries or their acknowledgement. */
+  /** Monotonic time at which the stream was opened, or last carried an append or its reply. */
   #usedMs = 0
-  /** When the first ping after the last pong was sent, or is due. By the monotonic clock and the wall clock. */
+  /**
+   * When the first ping after the last pong was sent or is due, in monotonic time (`ms`) and
+   * wall-clock time (`atMs`).
+   */
   #asked: { ms: number; atMs: number } | undefined
-  /** Cancels the current attempt to connect. */
+  /** Cancels the current connection attempt. */
   #cancelAttempt: (() => void) | undefined
   #attemptedMs = 0
 
@@ -116,11 +133,16 @@ export class MemberLink {
     this.#attempt()
   }
 
+  /** Returns whether the link is connected, its round-trip time and the size of its send queue. */
   status(): LinkStatus {
     const connected = this.#open?.answered === true
     return { connected, rttMs: this.#rttMs, queuedBytes: this.#queuedBytes }
   }
 
+  /**
+   * Sends a message without blocking. The message is queued while the link is connecting, and
+   * dropped if the link is down or its queue is full.
+   */
   send(message: Message): void {
     this.lastSendMs = this.#components.clock.monotonicMs()
     if (message.type === 'append' || message.type === 'appendReply') this.#usedMs = this.lastSendMs
@@ -137,7 +159,7 @@ export class MemberLink {
     }
   }
 
-  /** Call it for each message from the member. */
+  /** Records that the member is responsive. Call this for each message received from it. */
   noteHeard(): void {
     this.#heardMs = this.#components.clock.monotonicMs()
   }
@@ -145,7 +167,7 @@ export class MemberLink {
   #write({ writer }: Open, message: Message): void {
     if (this.#queuedBytes >= this.#settings.queueBytesMax) {
       this.#components.onDropped()
-      // The core then finds out what arrived, and continues from there.
+      // The core then probes to find out what arrived, and resumes from there.
       if (message.type === 'append') this.#components.onUnreachable()
       return
     }
@@ -168,8 +190,8 @@ export class MemberLink {
   }
 
   /**
-   * Call it when the member has connected to this node: it is reachable, so connect now instead of
-   * waiting.
+   * Reconnects immediately instead of waiting for the backoff. Call this when the member has
+   * connected to this node, which shows that it is reachable.
    */
   onPeerConnected(): void {
     const { clock } = this.#components
@@ -178,7 +200,7 @@ export class MemberLink {
       this.#cancelRetry()
       this.#attempt()
     } else if (clock.monotonicMs() - this.#attemptedMs > LOST_DIAL_MS) {
-      // The first packet was lost, and TCP repeats it after longer and longer pauses. A new dial is
+      // The first packet was lost, and TCP retransmits it with exponential backoff. A new dial is
       // faster.
       this.#failures = 0
       this.#cancelAttempt?.()
@@ -266,7 +288,7 @@ export class MemberLink {
     this.noteHeard()
     const isIdle = clock.monotonicMs() - this.#usedMs >= IDLE_AFTER_MS
     const factor = isIdle ? IDLE_PING_FACTOR : CALM_PING_FACTOR
-    // The pings to all members are sent together.
+    // Align the timer, so that the pings to all members are sent together.
     const waitMs = untilMultipleOf(factor * this.#settings.pingEveryMs, clock)
     this.#asked = { ms: clock.monotonicMs() + waitMs, atMs: clock.now() + waitMs }
     this.#failures = 0
@@ -280,8 +302,8 @@ export class MemberLink {
   }
 
   /**
-   * After a long silence, ends older connections to the member, which may be stuck in TCP's retry
-   * pauses.
+   * Closes older connections to the member after a long outage, because they may be stuck in TCP's
+   * retransmission backoff.
    */
   #endOlderConnections({ own }: Open): void {
     const asked = this.#asked
@@ -290,7 +312,8 @@ export class MemberLink {
   }
 
   /**
-   * If this process itself was suspended, the answer may already wait in the socket. Read it first.
+   * Closes the connection after a ping has timed out. It processes pending I/O first, because if
+   * this process was suspended, the pong may already be waiting in the socket.
    */
   async #onPingTimeout(open: Open, number: number): Promise<void> {
     await this.#components.timers.settle()
@@ -309,6 +332,7 @@ export class MemberLink {
   }
 
   /**
+   * Tears down a failed stream and schedules a reconnect.
    * @param cut whether to close the whole connection, which may be dead if the stream never worked
    */
   #lost(open: Open, error: DpsError, cut = !open.answered): void {

@@ -1,4 +1,20 @@
-/** Converts between the messages of `protos/dps/raft/v1/raft.proto` and the types of the core. */
+/**
+ * Converts between the wire messages of `protos/dps/raft/v1/raft.proto` and the core's types.
+ *
+ * A Raft stream starts with a hello frame that identifies the cluster, the sender and the receiver,
+ * so the message frames that follow omit them. All message types share one flat protobuf message,
+ * in which the meaning of some fields depends on the type. The entries of an append are not part of
+ * that message. They travel in the frame's body, in the same encoding as in the log
+ * (`entry-codec.ts`), and decoded commands are views into the body rather than copies.
+ *
+ * The decoders are the boundary between the network and the core, which asserts its invariants and
+ * would stop the replica on malformed input. They therefore check everything that can be checked in
+ * a single message: numbers are non-negative safe integers, strings and member lists are bounded,
+ * and no entry or snapshot has a later term than its message. Violations throw INVALID_ARGUMENT.
+ * Checks that depend on the node's state are in `core/validation.ts`.
+ *
+ * This file also encodes the calls of a snapshot transfer (`snapshots.ts`).
+ */
 import { DpsError, isErrorCode } from '../../base/index.js'
 import {
   RaftFrame,
@@ -43,20 +59,20 @@ const MESSAGE_TYPE = {
 /** A message with the default value in every field. */
 const BLANK: Readonly<WireMessage> = WireMessage.decode(new Uint8Array(0))
 
-/** Longest context of a read. The runner's contexts are much shorter. */
+/** Maximum length of a read context, in characters. The runner's contexts are much shorter. */
 const CONTEXT_CHARS_MAX = 256
 const CLUSTER_ID_CHARS_MAX = 128
 const REFUSAL_CHARS_MAX = 512
 
 /**
- * The first frame of a stream. It names the cluster, the sender and the receiver of all messages on
- * it.
+ * The first frame of a stream. It identifies the cluster, the sender and the receiver of all
+ * messages on that stream.
  */
 export interface Hello {
   clusterId: string
   from: NodeId
   to: NodeId
-  /** A random number for each start of the sender. */
+  /** A random number that the sender picks on each start, used to detect cloned nodes. */
   instance?: number
 }
 
@@ -67,37 +83,51 @@ export type Frame =
   | { kind: 'refusal'; error: DpsError }
   | { kind: 'ping'; number: number }
   /**
-   * `clockMs`: the other member's wall clock; undefined from early versions, which didn't send it.
-   * `cloned`: the other member sees two running nodes with this node's id.
+   * The reply to a ping. `clockMs` is the other member's wall-clock time, or undefined for early
+   * versions that didn't send it. `cloned` means that the other member sees two running nodes with
+   * this node's ID.
    */
   | { kind: 'pong'; number: number; clockMs: number | undefined; cloned?: true }
 
+/** Encodes the hello frame that opens a Raft stream. */
 export function encodeHello(hello: Hello): Uint8Array {
   return RaftFrame.encode({ kind: FRAME_KIND.hello, hello, number: 0 })
 }
 
+/**
+ * Encodes a frame that tells a peer why its stream was rejected. The error message is truncated to
+ * 512 characters.
+ */
 export function encodeRefusal({ code, message }: DpsError): Uint8Array {
   const refusal = { code, message: message.slice(0, REFUSAL_CHARS_MAX) }
   return RaftFrame.encode({ kind: FRAME_KIND.refusal, refusal, number: 0 })
 }
 
+/** Encodes a ping frame. The peer echoes `number` in its pong. */
 export function encodePing(number: number): Uint8Array {
   return RaftFrame.encode({ kind: FRAME_KIND.ping, number })
 }
 
+/**
+ * Encodes the reply to ping `number`, with this node's wall-clock time and whether a clone of the
+ * peer has been detected.
+ */
 export function encodePong(number: number, clockMs: number, cloned = false): Uint8Array {
   const pong = { kind: FRAME_KIND.pong, number, clockMs: Math.max(0, clockMs) }
   return RaftFrame.encode(cloned ? { ...pong, cloned } : pong)
 }
 
-/** Encodes a message without its sender and receiver, which the stream's hello names. */
+/**
+ * Encodes a message as a frame. The sender and receiver are omitted, because the stream's hello
+ * identifies them.
+ */
 export function encodeMessage(message: Message): { header: Uint8Array; body?: Uint8Array } {
   const header = RaftFrame.encode({ kind: FRAME_KIND.message, message: wireOf(message) })
   if (message.type !== 'append' || message.entries.length === 0) return { header }
   return { header, body: encodeEntries(message.entries) }
 }
 
-/** The fields in which a heartbeat or its reply names an entry. */
+/** Returns the wire fields that identify the `held` entry of a heartbeat or its reply. */
 function fieldsOfHeld(held: EntryId | undefined): Partial<WireMessage> | undefined {
   return held && { prevIndex: held.index, logTerm: held.term, checksum: held.checksum }
 }
@@ -180,7 +210,10 @@ const MESSAGE_LIMITS = {
   },
 }
 
-/** @throws INVALID_ARGUMENT for anything that isn't a frame of this protocol */
+/**
+ * Decodes the header of a frame.
+ * @throws INVALID_ARGUMENT if the bytes are not a valid frame of this protocol
+ */
 export function decodeFrame(bytes: Uint8Array): Frame {
   const wire = decodeAs('frame', () =>
     RaftFrame.decode(bytes, { limits: { message: MESSAGE_LIMITS } }),
@@ -220,8 +253,10 @@ function helloFrom(wire: WireHello | undefined): Hello {
 }
 
 /**
- * @param body the encoded entries of an append. The decoded commands are views on it
- * @throws INVALID_ARGUMENT for a message that no member would send
+ * Validates a wire message and converts it to a core message, taking the sender and receiver from
+ * the stream's hello.
+ * @param body the encoded entries of an append. The decoded commands are views into it
+ * @throws INVALID_ARGUMENT if no correct member would send this message
  */
 export function messageFrom(wire: WireMessage, body: Uint8Array, { from, to }: Hello): Message {
   const numbers = [wire.term, wire.index, wire.logTerm, wire.prevIndex, wire.commit, wire.round]
@@ -285,7 +320,11 @@ function heldFrom({ prevIndex, logTerm, checksum }: WireMessage): { held: EntryI
   return prevIndex === 0 ? undefined : { held: { index: prevIndex, term: logTerm, checksum } }
 }
 
-/** A member's id must name a peer, because the transport connects to it. @throws INVALID_ARGUMENT */
+/**
+ * Checks that a member ID contains a peer ID, which the transport needs in order to connect to the
+ * member.
+ * @throws INVALID_ARGUMENT if it doesn't
+ */
 function checkMemberId(id: NodeId): void {
   peerOf(id)
 }
@@ -317,12 +356,19 @@ function snapshotFrom({ snapshot, term: of }: WireMessage) {
   return { index, term, configuration }
 }
 
+/**
+ * Encodes the `begin` request of a snapshot transfer, which contains a hello and the snapshot
+ * message.
+ */
 export function encodeBegin(clusterId: string, message: SnapshotMessage): Uint8Array {
   const { from, to } = message
   return RaftSnapshotBegin.encode({ hello: { clusterId, from, to }, message: wireOf(message) })
 }
 
-/** @throws INVALID_ARGUMENT */
+/**
+ * Decodes the `begin` request of a snapshot transfer.
+ * @throws INVALID_ARGUMENT if it is malformed or doesn't contain a snapshot message
+ */
 export function decodeBegin(bytes: Uint8Array): { hello: Hello; message: SnapshotMessage } {
   const wire = decodeAs('start of a snapshot transfer', () =>
     RaftSnapshotBegin.decode(bytes, { limits: { message: MESSAGE_LIMITS } }),
@@ -336,16 +382,21 @@ export function decodeBegin(bytes: Uint8Array): { hello: Hello; message: Snapsho
   return { hello, message }
 }
 
-/** `transfer` 0: the receiver doesn't need the snapshot. */
+/**
+ * The reply to `begin`: the transfer's ID, and the number of pieces that the receiver already has.
+ * An ID of 0 means that the receiver doesn't need the snapshot.
+ */
 export interface Begun {
   transfer: number
   received: number
 }
 
+/** Encodes the reply to a snapshot transfer's `begin` request. */
 export function encodeBegun(reply: Begun): Uint8Array {
   return RaftSnapshotBeginReply.encode(reply)
 }
 
+/** Decodes the reply to a snapshot transfer's `begin` request. */
 export function decodeBegun(bytes: Uint8Array): Begun {
   const { transfer, received } = decodeAs('reply', () => RaftSnapshotBeginReply.decode(bytes))
   return { transfer, received }
@@ -357,10 +408,14 @@ export interface PieceHeader {
   crc32c: number
 }
 
+/**
+ * Encodes the header of a snapshot piece: the transfer's ID, the piece's number and its CRC-32C.
+ */
 export function encodePieceHeader(piece: PieceHeader): Uint8Array {
   return RaftSnapshotPiece.encode(piece)
 }
 
+/** Decodes the header of a snapshot piece. The caller must verify the checksum. */
 export function decodePieceHeader(bytes: Uint8Array): PieceHeader {
   const { transfer, number, crc32c } = decodeAs('piece', () => RaftSnapshotPiece.decode(bytes))
   return { transfer, number, crc32c }
@@ -368,14 +423,16 @@ export function decodePieceHeader(bytes: Uint8Array): PieceHeader {
 
 export interface Finish {
   transfer: number
-  /** Number of pieces of the whole state. */
+  /** Total number of pieces in the snapshot. */
   pieces: number
 }
 
+/** Encodes the `finish` request that completes a snapshot transfer. */
 export function encodeFinish(finish: Finish): Uint8Array {
   return RaftSnapshotFinish.encode(finish)
 }
 
+/** Decodes the `finish` request that completes a snapshot transfer. */
 export function decodeFinish(bytes: Uint8Array): Finish {
   const { transfer, pieces } = decodeAs('finish', () => RaftSnapshotFinish.decode(bytes))
   return { transfer, pieces }

@@ -2,16 +2,19 @@ import { DpsError } from '../../base/index.js'
 import type { NodeId } from '../core/configuration.js'
 
 /**
- * Makes a member's Raft id from its peer id and its incarnation. A node that was wiped has
- * forgotten its votes, so it must never return under the same Raft id.
+ * Builds a member's Raft ID from its peer ID and its incarnation. A node that was wiped has lost
+ * its votes, so it must never come back under the same Raft ID.
  *
- * @param incarnation unique among the joins of this peer
+ * @param incarnation must be different each time this peer joins
  */
 export function nodeIdOf(peerId: string, incarnation: number | string): NodeId {
   return `${peerId}:${incarnation}`
 }
 
-/** @throws INVALID_ARGUMENT for an id without an incarnation */
+/**
+ * Returns the peer ID part of a Raft ID.
+ * @throws INVALID_ARGUMENT if the ID is not of the form `<peer id>:<incarnation>`
+ */
 export function peerOf(id: NodeId): string {
   const colon = id.lastIndexOf(':')
   if (colon < 1 || colon === id.length - 1) {

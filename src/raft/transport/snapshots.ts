@@ -1,8 +1,9 @@
 /**
- * Transfers snapshots between members, as calls of `/dps/raft-snapshot` on the ordinary
- * connection. A transfer consists of a `begin` call, whose answer says how many pieces the receiver
- * already has and what it had before them, then the missing pieces in order, each answered when it is written, and a `finish`
- * call.
+ * Transfers snapshots between members as `/dps/raft-snapshot` calls on the regular connection.
+ *
+ * A transfer starts with a `begin` call. Its response reports how many pieces the receiver already
+ * has, and what data it had before them. The missing pieces follow in order, each acknowledged once
+ * it is written, and a `finish` call completes the transfer.
  */
 import {
   type AbortOptions,
@@ -37,16 +38,28 @@ import { peerOf } from './node-id.js'
 import type { Receiver, SnapshotMessage } from './transport.js'
 
 const SNAPSHOT_PROTOCOL = protocolId('raft-snapshot')
-/** Twice the size of the pieces that a state machine makes. */
+/**
+ * Maximum size, in bytes, of a received piece. It is twice the size of the pieces that a state
+ * machine produces.
+ */
 const RECEIVED_PIECE_BYTES_MAX = 2 * 1024 * 1024
-/** A summary grows with the logarithm of the state. One terabyte has less than 3 MiB. */
+/**
+ * Maximum size, in bytes, of an install summary. Summaries grow logarithmically, and stay below 3
+ * MiB for one terabyte of state.
+ */
 const SUMMARY_BYTES_MAX = 4 * 1024 * 1024
-/** Pieces sent at once: enough to use the connection while the receiver writes one. */
+/**
+ * Number of pieces in flight, which is enough to keep the connection busy while the receiver writes
+ * one.
+ */
 const WINDOW = 4
 const SMALL_PIECE_BYTES = 64 * 1024
 const BEGIN_TIMEOUT_MS = 30_000
 const PIECE_TIMEOUT_MS = 30_000
-/** `finish` waits until the whole state is durable. */
+/**
+ * Timeout, in milliseconds, of the `finish` call. It is long because the call waits until the
+ * entire state is durable.
+ */
 const FINISH_TIMEOUT_MS = 300_000
 
 export interface SnapshotCallsComponents {
@@ -66,18 +79,25 @@ interface Transfer {
   hello: Hello
   message: SnapshotMessage
   install: StateInstall
-  /** The end of the queue of writes. Pieces are written one after the other. */
+  /** The tail of the write queue, which ensures that pieces are written one at a time. */
   turn: Promise<void>
   next: number
   ended: boolean
 }
 
+/**
+ * Implements both sides of the snapshot transfer protocol, including resuming an interrupted
+ * transfer.
+ */
 export class SnapshotCalls {
   readonly #components: SnapshotCallsComponents
   readonly #init: SnapshotCallsInit
   readonly #client: CallClient
   readonly #server: CallServer
-  /** Only one transfer at a time, because a state machine has only one install. */
+  /**
+   * The incoming transfer. There is at most one, because a state machine supports only one install
+   * at a time.
+   */
   #transfer: Transfer | undefined
   #lastNumber = 0
   readonly #beginning = new SerialQueue()
@@ -103,12 +123,16 @@ export class SnapshotCalls {
     })
   }
 
+  /** Starts the client and server, and passes incoming snapshots to `receiver`. */
   async start(receiver: Receiver): Promise<void> {
     this.#receiver = receiver
     await this.#client.start()
     await this.#server.start()
   }
 
+  /**
+   * Stops the client and server, cancels the incoming transfer and waits for its pending writes.
+   */
   async stop(): Promise<void> {
     this.#receiver = undefined
     await this.#server.stop()
@@ -117,7 +141,7 @@ export class SnapshotCalls {
     await this.#end()
   }
 
-  /** See `Transport.sendSnapshot`. */
+  /** Transfers a snapshot to a member and returns the outcome. See `Transport.sendSnapshot`. */
   async send(
     message: SnapshotMessage,
     snapshot: StateSnapshot,
@@ -190,7 +214,7 @@ export class SnapshotCalls {
     if ((this.#transfer?.message.term ?? 0) > message.term) {
       throw aborted('a leader of a later term is sending another snapshot')
     }
-    // A write of the interrupted transfer may still be under way on the same install.
+    // A write from the interrupted transfer may still be in progress on the same install.
     await this.#end()
     const receiver = this.#running
     const install = await receiver.beginInstall(message, { signal: call.signal })
@@ -257,7 +281,7 @@ export class SnapshotCalls {
     return transfer
   }
 
-  /** Ends the current transfer. Resolves when nothing of it is being written any more. */
+  /** Cancels the current incoming transfer, and resolves once its pending writes have finished. */
   async #end(): Promise<void> {
     const transfer = this.#transfer
     this.#transfer = undefined
@@ -267,7 +291,7 @@ export class SnapshotCalls {
   }
 }
 
-/** After these errors the same transfer may be resumed. */
+/** Error codes after which the same transfer may be resumed. */
 const INTERRUPTIONS = new Set(['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'CANCELLED', 'ABORTED'])
 
 const EMPTY_REPLY: Reply = { payload: new Uint8Array(0) }

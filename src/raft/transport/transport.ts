@@ -1,7 +1,7 @@
 /**
- * Carries messages between members. Messages may be lost, duplicated and reordered; Raft tolerates
- * that. They come only from members. A snapshot is never sent twice at the same time to the same
- * member.
+ * The interface for carrying messages between members. Messages may be lost, duplicated or
+ * reordered, which Raft tolerates, but they only ever come from members. A member is never sent two
+ * snapshots at the same time.
  */
 import type { AbortOptions } from '../../base/index.js'
 import type { NodeId } from '../core/configuration.js'
@@ -13,53 +13,62 @@ export type SnapshotMessage = Message & { type: 'snapshot' }
 
 export interface Transport {
   start(receiver: Receiver): Promise<void>
-  /** After it resolves, the receiver is not called any more. */
+  /** Stops the transport. Once this resolves, the receiver is no longer called. */
   stop(): Promise<void>
   /**
-   * Never waits and never throws. The queue for each member is limited; messages that don't fit are
-   * dropped, and Raft sends them again.
+   * Queues messages for sending. Never blocks and never throws. Each member's queue is bounded;
+   * messages that don't fit are dropped, and Raft resends them.
    */
   send(messages: readonly Message[]): void
   /**
-   * Transfers a state and then its message. Starts at the first piece that the receiver doesn't
-   * have.
+   * Transfers a snapshot and then its message, starting at the first piece that the receiver
+   * doesn't have. The caller must close the snapshot. The outcome is one of:
    *
-   * - `finished`: the receiver has the whole state, or doesn't need it
-   * - `failed`: the receiver refused the state or found it damaged; a new one may be sent
+   * - `finished`: the receiver has the whole snapshot, or doesn't need it
+   * - `failed`: the receiver rejected the snapshot or found it corrupt; a new one may be sent
    * - `interrupted`: the connection broke; the same transfer can be resumed later
    *
-   * @throws only the signal's reason. The caller closes the snapshot.
+   * @throws only the signal's reason
    */
   sendSnapshot(
     message: SnapshotMessage,
     snapshot: StateSnapshot,
     options?: AbortOptions,
   ): Promise<SnapshotOutcome>
-  /** Keeps connections to exactly these members from now on. This node's own id is ignored. */
+  /** Sets the members to keep connections to. This node's own ID is ignored. */
   setMembers(members: Iterable<NodeId>): void
-  /** The members, perhaps including this node, whose id two running nodes use now. */
+  /**
+   * Returns the member IDs, possibly including this node's own, that two running nodes are
+   * currently using.
+   */
   clones?(): NodeId[]
 }
 
-/** Receives what arrives. The runner implements it. Calls after `stop` are ignored or rejected. */
+/**
+ * Handles incoming messages and snapshots. The runner implements it. Calls after `stop` are ignored
+ * or rejected.
+ */
 export interface Receiver {
   receive(message: Message): void
-  /** The connection to a member broke, so messages that were on their way to it may be lost. */
+  /**
+   * Reports that the connection to a member broke, so in-flight messages to it may have been lost.
+   */
   unreachable(id: NodeId): void
   /**
-   * Called when a member wants to transfer a state. The transport writes the pieces to the returned
-   * install, starting at number `received`. The sender makes them for the install's `summary`.
+   * Starts or resumes receiving a snapshot from a member. The transport writes the pieces to the
+   * returned install, starting at number `received`. The sender generates them based on the
+   * install's `summary`.
    *
-   * @returns undefined when the state is not needed. The transport then tells the sender so and
-   * calls `finishInstall`
-   * @throws UNAVAILABLE while another state is being installed
+   * @returns undefined if the snapshot is not needed. The transport then tells the sender, and
+   *   calls `finishInstall`
+   * @throws UNAVAILABLE while another snapshot is being installed
    */
   beginInstall(message: SnapshotMessage, options?: AbortOptions): Promise<StateInstall | undefined>
   /**
-   * Called after all pieces were written. Resolves when the new state is in use, or turned out not
-   * to be needed.
+   * Completes an install after all pieces have been written. Resolves once the new state is in use,
+   * or has turned out not to be needed.
    *
-   * @throws DATA_LOSS when the state is damaged
+   * @throws DATA_LOSS if the received state is corrupt
    */
   finishInstall(message: SnapshotMessage, install: StateInstall | undefined): Promise<void>
 }

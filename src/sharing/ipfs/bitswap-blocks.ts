@@ -1,4 +1,4 @@
-/** Gets blocks directly from another IPFS node (Bitswap). */
+/** Fetches blocks directly from another IPFS node over Bitswap. */
 import type { Stream } from '@libp2p/interface'
 import { lpStream } from '@libp2p/utils'
 import type { CID } from 'multiformats/cid'
@@ -8,7 +8,7 @@ import { Guest } from '../../network/index.js'
 import { BITSWAP_PROTOCOL, decodeReply, encodeCancel, encodeWant } from './codec.js'
 import type { BlockSource } from './ipfs-reader.js'
 
-/** A block of 4 MiB with what belongs to it. */
+/** Maximum size, in bytes, of a Bitswap reply: a 4 MiB block plus message overhead. */
 const REPLY_BYTES_MAX = 5 * 1024 * 1024
 const BUFFER_BYTES_MAX = 32 * 1024 * 1024
 
@@ -21,12 +21,15 @@ interface Waiting {
 
 type RequestStream = ReturnType<typeof lpStream<Stream>>
 
-/** A Bitswap client for one IPFS node (https://specs.ipfs.tech/bitswap-protocol/). The caller must close it. */
+/**
+ * A Bitswap client for one IPFS node (https://specs.ipfs.tech/bitswap-protocol/). The caller must
+ * close it.
+ */
 export class BitswapBlocks implements BlockSource {
   readonly #guest: Guest
   readonly #addr: string
   readonly #timeoutMs: number
-  /** By the digests of the blocks. */
+  /** Pending requests, keyed by block digest. */
   readonly #waiting = new Map<string, Waiting>()
   #requests: Promise<RequestStream> | undefined
 
@@ -37,7 +40,7 @@ export class BitswapBlocks implements BlockSource {
   }
 
   /**
-   * Connects to the node at this multiaddr.
+   * Connects to the IPFS node at a multiaddr.
    *
    * @throws INVALID_ARGUMENT, UNAVAILABLE, DEADLINE_EXCEEDED
    */
@@ -51,12 +54,16 @@ export class BitswapBlocks implements BlockSource {
     return blocks
   }
 
+  /** Closes the connection to the IPFS node. */
   async close(): Promise<void> {
     await this.#guest.close()
   }
 
   /**
-   * @throws NOT_FOUND if the node says that it lacks the block, DEADLINE_EXCEEDED after the `timeoutMs` of `connect`
+   * Requests a block from the IPFS node and returns its bytes.
+   *
+   * @throws NOT_FOUND if the node reports that it doesn't have the block
+   * @throws DEADLINE_EXCEEDED if there is no response within the `timeoutMs` passed to `connect`
    */
   async get(cid: CID, options: AbortOptions = {}): Promise<Uint8Array> {
     const request = async (signal: AbortSignal) => {
@@ -83,20 +90,25 @@ export class BitswapBlocks implements BlockSource {
   }
 
   /**
-   * Ends the request for a block that was answered. Returns undefined if nobody waits for it.
+   * Removes and returns the pending request for a block that got a response, or undefined if there
+   * is none.
    *
-   * The other node is told so. Otherwise Helia ignores the next request for this block, which it takes for a repetition.
+   * It also sends a cancel to the other node, because Helia would otherwise ignore the next request
+   * for this block as a duplicate.
    */
   #take(key: string): Waiting | undefined {
     const waiting = this.#waiting.get(key)
     if (waiting === undefined) return undefined
     this.#waiting.delete(key)
-    // If the stream has broken, the next request reports it.
+    // If the stream is broken, the next request reports the error.
     this.#requests?.then((requests) => requests.write(encodeCancel(waiting.cid))).catch(() => {})
     return waiting
   }
 
-  /** Blocks are matched to requests by their hash, so a wrong block is ignored. */
+  /**
+   * Reads replies from a stream and settles the pending requests. Blocks are matched by hash, so a
+   * corrupt or unrequested block is ignored.
+   */
   async #receive(stream: Stream): Promise<void> {
     const limits = { maxDataLength: REPLY_BYTES_MAX, maxBufferSize: BUFFER_BYTES_MAX }
     const replies = lpStream(stream, limits)
@@ -110,7 +122,8 @@ export class BitswapBlocks implements BlockSource {
         }
       }
     } catch {
-      // The other side has ended the stream. It opens another one for further blocks, and may open only a few at once.
+      // The peer has ended the stream. Close it here too, because the peer opens a new one for more
+      // blocks and may have only a few open at once.
       await stream.close().catch((error) => stream.abort(error))
     }
   }

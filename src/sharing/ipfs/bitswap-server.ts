@@ -1,6 +1,7 @@
 /**
- * Sends blocks to other IPFS nodes that are connected to this one (Bitswap). It answers each request once, and doesn't
- * remember what it lacked: IPFS nodes repeat their requests.
+ * Serves blocks over Bitswap to the IPFS nodes that are connected to this one. It responds to each
+ * request once and doesn't remember requests for missing blocks, because IPFS nodes repeat their
+ * requests.
  *
  * Spec: https://specs.ipfs.tech/bitswap-protocol/
  */
@@ -22,9 +23,12 @@ import type { IpfsContents } from './ipfs-contents.js'
 const MIB = 1024 * 1024
 const REQUEST_BYTES_MAX = MIB
 const STREAMS_PER_PEER = 4
-/** With their buffers of 2 MiB, they use at most 128 MiB. */
+/** Maximum number of concurrent streams. With a 2 MiB buffer each, they use at most 128 MiB. */
 const STREAMS_MAX = 64
-/** Smaller blocks are sent at once to those who only ask whether they are here. */
+/**
+ * Blocks up to this size are sent immediately, even if the peer only asked whether this node has
+ * them.
+ */
 const SMALL_BLOCK_BYTES = 1024
 
 export interface BitswapServerComponents {
@@ -33,7 +37,9 @@ export interface BitswapServerComponents {
   log: Log
 }
 
-/** Serves the public blocks of this node over Bitswap (https://specs.ipfs.tech/bitswap-protocol/). */
+/**
+ * Serves the public blocks of this node over Bitswap (https://specs.ipfs.tech/bitswap-protocol/).
+ */
 export class BitswapServer implements Part {
   readonly serviceId = 'bitswap'
   readonly #components: BitswapServerComponents
@@ -44,11 +50,15 @@ export class BitswapServer implements Part {
     this.#components = components
   }
 
+  /** Registers the Bitswap protocol handler. */
   async start(): Promise<void> {
     const limits = { maxInboundStreams: STREAMS_PER_PEER, maxOutboundStreams: STREAMS_PER_PEER }
     await this.#components.streams.handle(BITSWAP_PROTOCOL, this.#accept, limits)
   }
 
+  /**
+   * Unregisters the protocol handler, aborts all streams and waits for their handlers to finish.
+   */
   async stop(): Promise<void> {
     const stopping = new DpsError('CANCELLED', 'this node is stopping')
     this.#stopping.abort(stopping)
@@ -67,7 +77,10 @@ export class BitswapServer implements Part {
     this.#serving.set(stream, { peerId, work })
   }
 
-  /** Answers go through a stream that this node opens, as Bitswap wants it. */
+  /**
+   * Serves the requests on one stream. As Bitswap requires, responses are sent on a separate stream
+   * that this node opens.
+   */
   async #serve(stream: Stream, peerId: string): Promise<void> {
     const { streams, log } = this.#components
     const { signal } = this.#stopping
@@ -82,12 +95,12 @@ export class BitswapServer implements Part {
           replies ??= lpStream(
             withStandardWindow(await streams.openStream(peerId, BITSWAP_PROTOCOL, { signal })),
           )
-          // Waits until the peer has read most of it.
+          // The write applies backpressure: it waits until the peer has read most of the reply.
           await replies.write(reply, { signal })
         }
       }
     } catch (err) {
-      // Reading also throws when the peer has closed the stream, as it should in the end.
+      // Reading also throws when the peer closes the stream normally.
       log.debug({ err, peer: peerId }, 'a stream of Bitswap has ended')
     }
     for (const ended of [stream, replies?.unwrap()]) {

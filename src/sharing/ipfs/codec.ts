@@ -1,4 +1,4 @@
-/** Encodes and decodes the messages of Bitswap, see `protos/dps/ipfs/v1/bitswap.proto`. */
+/** Encodes and decodes Bitswap messages. See `protos/dps/ipfs/v1/bitswap.proto`. */
 import { CID } from 'multiformats/cid'
 import type { Uint8ArrayList } from 'uint8arraylist'
 import { decodeMessage, wireBytes } from '../../base/index.js'
@@ -10,12 +10,15 @@ export const BITSWAP_PROTOCOL = '/ipfs/bitswap/1.2.0'
 const WANTS_PRESENCE = 1
 const IS_ABSENT = 1
 
-/** A block that another node asks for. */
+/** A request from another node for one block. */
 export interface BlockWant {
   cid: CID
-  /** False: it only asks whether the block is here. */
+  /**
+   * Whether the peer wants the block's data. If false, it only asks whether this node has the
+   * block.
+   */
   wantsBlock: boolean
-  /** Whether it also wants an answer if the block is not here. */
+  /** Whether the peer wants an explicit response if this node doesn't have the block. */
   wantsRefusal: boolean
 }
 
@@ -28,7 +31,10 @@ export interface BlockReply {
 const decode = (bytes: Uint8ArrayList) =>
   decodeMessage('a message of Bitswap', () => BitswapMessage.decode(bytes))
 
-/** Leaves out requests that were cancelled, and those with malformed CIDs. */
+/**
+ * Decodes the wantlist of a Bitswap message, skipping cancellations and entries with malformed
+ * CIDs.
+ */
 export function decodeWants(bytes: Uint8ArrayList): BlockWant[] {
   const entries = decode(bytes).wantlist?.entries ?? []
   return entries.flatMap(({ cid: cidBytes, cancel, kind, sendDontHave }) => {
@@ -38,7 +44,12 @@ export function decodeWants(bytes: Uint8ArrayList): BlockWant[] {
   })
 }
 
+/**
+ * Encodes a message that requests one block and asks the peer to respond even if it doesn't have
+ * it.
+ */
 export const encodeWant = (cid: CID) => encodeEntry(cid, { cancel: false })
+/** Encodes a message that cancels the request for one block. */
 export const encodeCancel = (cid: CID) => encodeEntry(cid, { cancel: true })
 
 function encodeEntry(cid: CID, { cancel }: { cancel: boolean }): Uint8Array {
@@ -46,8 +57,9 @@ function encodeEntry(cid: CID, { cancel }: { cancel: boolean }): Uint8Array {
   return BitswapMessage.encode({ wantlist: { entries: [want] }, blocks: [], presences: [] })
 }
 
+/** Encodes a message that delivers one block, together with its CID prefix. */
 export function encodeBlock({ bytes }: CID, data: Uint8Array): Uint8Array {
-  // A CID of version 0 has no prefix of its own: it begins with the hash.
+  // A CIDv0 has no prefix of its own, because it starts directly with the multihash.
   const isVersion0 = bytes.length === 2 + DIGEST_BYTES
   const prefix = isVersion0
     ? Uint8Array.of(0, CODEC_DAG_PB, CODE_SHA256, DIGEST_BYTES)
@@ -56,11 +68,13 @@ export function encodeBlock({ bytes }: CID, data: Uint8Array): Uint8Array {
   return BitswapMessage.encode({ blocks: [block], presences: [] })
 }
 
+/** Encodes a message that tells a peer whether this node has a block. */
 export function encodePresence(cid: CID, isHere: boolean): Uint8Array {
   const presence = { cid: wireBytes(cid.bytes), kind: isHere ? 0 : IS_ABSENT }
   return BitswapMessage.encode({ blocks: [], presences: [presence] })
 }
 
+/** Decodes a peer's reply into the blocks that it sent and the CIDs that it reports as missing. */
 export function decodeReply(bytes: Uint8ArrayList): BlockReply {
   const { blocks, presences } = decode(bytes)
   const absent = presences.filter(({ kind }) => kind === IS_ABSENT)

@@ -1,5 +1,6 @@
 /**
- * Gets blocks from IPFS gateways over HTTP. A gateway that sends wrong bytes counts as one without the block.
+ * Fetches blocks from IPFS gateways over HTTP. A gateway that sends corrupt data is treated as if
+ * it didn't have the block.
  *
  * Spec: https://specs.ipfs.tech/http-gateways/trustless-gateway/
  */
@@ -8,24 +9,39 @@ import { type AbortOptions, DpsError, toDpsError, withDeadline } from '../../bas
 import { verifyChunk } from '../../content/index.js'
 import type { BlockSource } from './ipfs-reader.js'
 
-/** Programs for IPFS make blocks of up to 2 MiB. Some old ones are larger. */
+/**
+ * Maximum size, in bytes, of a block. IPFS implementations create blocks of up to 2 MiB, but some
+ * older ones are larger.
+ */
 const BLOCK_BYTES_MAX = 4 * 1024 * 1024
 
-/** A client for trustless IPFS gateways. It tries them in turn, and verifies each block. */
+/**
+ * A client for trustless IPFS gateways. It tries the gateways in order and verifies every block.
+ */
 export class GatewayBlocks implements BlockSource {
-  /** The one that answered last comes first. */
+  /**
+   * The gateways in the order in which to try them. The one that most recently delivered a block
+   * comes first.
+   */
   #gateways: readonly string[]
   readonly #timeoutMs: number
 
-  /** @param gateways addresses without a path, such as `http://127.0.0.1:8080` */
+  /**
+   * Creates a client for a list of gateways.
+   *
+   * @param gateways base URLs without a path, such as `http://127.0.0.1:8080`
+   */
   constructor(gateways: readonly string[], { timeoutMs }: { timeoutMs: number }) {
     this.#gateways = gateways
     this.#timeoutMs = timeoutMs
   }
 
   /**
-   * @throws the error of the last gateway if none sends the block: NOT_FOUND, UNAVAILABLE, DEADLINE_EXCEEDED, DATA_LOSS
-   * for wrong bytes, or RESOURCE_EXHAUSTED above 4 MiB
+   * Returns a verified block from the first gateway that can deliver it.
+   *
+   * @throws the last gateway's error if none delivers the block: NOT_FOUND, UNAVAILABLE,
+   *   DEADLINE_EXCEEDED, DATA_LOSS for corrupt data, or RESOURCE_EXHAUSTED for a block larger than
+   *   4 MiB
    */
   async get(cid: CID, options: AbortOptions = {}): Promise<Uint8Array> {
     let failure: unknown
@@ -56,7 +72,7 @@ export class GatewayBlocks implements BlockSource {
     const headers = { accept: 'application/vnd.ipld.raw' }
     const address = `${gateway}/ipfs/${cid}?format=raw`
     const response = await fetch(address, { headers, signal }).catch((cause) => {
-      // `fetch` says only "fetch failed". Its cause has the reason.
+      // The error from `fetch` only says "fetch failed". The actual reason is in its cause.
       const { message } = toDpsError(cause.cause ?? cause)
       throw new DpsError('UNAVAILABLE', `${gateway} can't be reached: ${message}`, { cause })
     })

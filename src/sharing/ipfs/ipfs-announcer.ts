@@ -1,4 +1,7 @@
-/** Announces the roots of `publish --ipfs` in the DHT of IPFS, so that IPFS nodes find this node by a CID alone. */
+/**
+ * Announces the roots of `publish --ipfs` in the IPFS DHT, so that IPFS nodes can find this node
+ * from a CID alone.
+ */
 import type { CID } from 'multiformats/cid'
 import {
   type AbortOptions,
@@ -12,7 +15,10 @@ import type { IpfsDht } from '../../network/index.js'
 import type { Log } from '../../observability/index.js'
 import type { IpfsContents } from './ipfs-contents.js'
 
-/** The interval that Kubo uses. Peers keep a record for 48 hours, and its addresses for 24. */
+/**
+ * Interval between announcements of a root, the same as in Kubo. Peers keep a provider record for
+ * 48 hours, and its addresses for 24.
+ */
 const RENEW_MS = 22 * HOUR_MS
 const ROOTS_AT_ONCE = 8
 const RETRY_MIN_MS = 10_000
@@ -25,10 +31,16 @@ export interface IpfsAnnouncerComponents extends PacedWorkerComponents {
   log: Log
 }
 
-/** Returns the worker that announces roots in the DHT of IPFS, every 22 hours. It connects only while it announces. */
+/**
+ * Creates the worker that announces each root in the IPFS DHT every 22 hours. It is connected to
+ * the DHT only while announcing.
+ */
 export function ipfsAnnouncer(components: IpfsAnnouncerComponents): PacedWorker {
   const log = components.log.child({ component: 'ipfs', service_id: 'announce-ipfs' })
-  /** When each root must be announced again. It is not stored, because addresses may change with a restart. */
+  /**
+   * Time at which each root is due to be announced again. It is not persisted, because addresses
+   * may change after a restart.
+   */
   const dueMs = new Map<string, number>()
   const worker = new PacedWorker(components, (signal) => step(signal), {
     name: 'ipfs-announcements',
@@ -62,7 +74,7 @@ export function ipfsAnnouncer(components: IpfsAnnouncerComponents): PacedWorker 
       await dht?.close()
     }
     if (failure !== undefined) throw failure.reason
-    // The map is in the order of the announcements.
+    // The map is in announcement order, so its first entry is due next.
     const [nextMs] = dueMs.values()
     return nextMs === undefined ? undefined : Math.max(0, nextMs - clock.monotonicMs())
   }

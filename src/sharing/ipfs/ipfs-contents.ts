@@ -1,6 +1,7 @@
 /**
- * Offers published contents to programs that speak IPFS. A table keeps the small nodes above the chunks. The chunks
- * themselves are those that the node stores already.
+ * Makes published files and folders available to IPFS clients. A table stores the small UnixFS
+ * nodes that link the chunks together. The chunks themselves are the ones that the node already
+ * stores.
  */
 import { decode } from '@ipld/dag-pb'
 import { CID } from 'multiformats/cid'
@@ -30,20 +31,20 @@ import type { ChunkStore, References } from '../../store/index.js'
 export interface IpfsContentsComponents {
   store: Pick<ChunkStore, 'get'>
   references: Pick<References, 'arePublic' | 'isPublicRoot'>
-  /** The nodes by their digest. */
+  /** UnixFS nodes, keyed by their digest. */
   table: Pick<Table, 'get' | 'put'>
-  /** The CID of each content that was published for IPFS, by its CID there. */
+  /** Maps the IPFS CID of each published root to its dps CID. */
   roots: Pick<Table, 'put' | 'del' | 'iterator'>
 }
 
-/** Time to wait until a content that was just published counts as public. */
+/** Maximum time to wait for content that was just published to be recognized as public. */
 const PUBLIC_WAIT_MS = 5_000
 
-/** The public contents of this node as UnixFS (https://specs.ipfs.tech/unixfs/). */
+/** Exposes this node's public content as UnixFS (https://specs.ipfs.tech/unixfs/). */
 export class IpfsContents {
-  /** Whether the API answers requests for blocks. */
+  /** Whether the API acts as an IPFS gateway and serves block requests. */
   readonly hasGateway: boolean
-  /** Whether others can fetch blocks from this node in any way. */
+  /** Whether others can fetch blocks from this node, through either the gateway or Bitswap. */
   readonly isReachable: boolean
   readonly #components: IpfsContentsComponents
   readonly #listeners: (() => void)[] = []
@@ -58,9 +59,11 @@ export class IpfsContents {
   }
 
   /**
-   * Creates the IPFS form of a file or folder that is stored here. It can be repeated.
+   * Converts a locally stored file or folder to UnixFS and returns its IPFS CID. This is
+   * idempotent.
    *
-   * @throws NOT_FOUND if a manifest is missing, FAILED_PRECONDITION if the content is private or IPFS can't express it
+   * @throws NOT_FOUND if a manifest is missing
+   * @throws FAILED_PRECONDITION if the content is private or can't be represented in IPFS
    */
   async publish(cid: CID, options: AbortOptions = {}): Promise<CID> {
     if (!(await this.#arePublic([digestOf(cid)], options))) {
@@ -74,12 +77,15 @@ export class IpfsContents {
     return root
   }
 
-  /** Calls the listener after each `publish`. */
+  /** Registers a listener that is called after each `publish`. */
   onPublish(listener: () => void): void {
     this.#listeners.push(listener)
   }
 
-  /** Returns the results of `publish` whose contents are still public, and forgets the others. */
+  /**
+   * Yields the IPFS CIDs of the published roots that are still public, and deletes the records of
+   * the others.
+   */
   async *roots(options: AbortOptions = {}): AsyncGenerator<CID> {
     const { roots, references } = this.#components
     for await (const [root, bytes] of roots.iterator({})) {
@@ -102,9 +108,12 @@ export class IpfsContents {
     const save = ({ cid, bytes }: UnixfsBlock) => table.put(digestHex(digestOf(cid)), bytes)
     const file = (cid: CID) => unixfsFile(fileChunks(cid, load, options), save)
     if (!(await isFolder(cid, load))) return (await file(cid)).cid
-    /** Entries of the folders whose end has not come yet, by their path. */
+    /** Entries collected so far for the folders that the walk has not finished, keyed by path. */
     const open = new Map<string, (UnixfsLink & { name: string })[]>()
-    /** Finished folders. The walk enters equal ones only once. */
+    /**
+     * Links to finished folders, keyed by digest, because the walk enters identical folders only
+     * once.
+     */
     const finished = new Map<string, UnixfsLink>()
     const finish = (path: string) => {
       const entries = open.get(path) ?? []
@@ -127,7 +136,9 @@ export class IpfsContents {
     return (await finish('')).cid
   }
 
-  /** Returns a block that everybody may have, or undefined. */
+  /**
+   * Returns the bytes of a block, or undefined if this node doesn't have it or it is not public.
+   */
   async block(cid: CID, options: AbortOptions = {}): Promise<Uint8Array | undefined> {
     const { table, store } = this.#components
     if (isEmptyBlock(cid)) return new Uint8Array()
@@ -140,9 +151,13 @@ export class IpfsContents {
     return (await store.get(digest, options))?.bytes
   }
 
-  /** The table also has the nodes of contents that are no longer public. They contain the names of files. */
+  /**
+   * Returns whether the data below a UnixFS node is still public. The table also keeps the nodes of
+   * content that is no longer public, and those contain file names.
+   */
   async #isPublicBelow(bytes: Uint8Array, options: AbortOptions): Promise<boolean> {
-    // Empty files, empty folders and symlinks say nothing: everybody may have their blocks.
+    // Skip empty files, empty folders and symlinks. Their blocks are always public, so they don't
+    // show whether their parent is.
     const links = decode(bytes)
       .Links.map(({ Hash }) => Hash)
       .filter((link) => !isEmptyBlock(link))
@@ -157,7 +172,12 @@ export class IpfsContents {
     return true
   }
 
-  /** Like {@link block}, and verifies the bytes. @throws NOT_FOUND if it is not offered, DATA_LOSS if it is damaged */
+  /**
+   * Returns a public block like {@link block}, after verifying it against its CID.
+   *
+   * @throws NOT_FOUND if this node doesn't offer the block
+   * @throws DATA_LOSS if the block is corrupt
+   */
   async load(cid: CID, options: AbortOptions = {}): Promise<Uint8Array> {
     const bytes = await this.block(cid, options)
     if (bytes === undefined) throw new DpsError('NOT_FOUND', `${cid} is not offered by this node`)
@@ -166,10 +186,10 @@ export class IpfsContents {
   }
 
   /**
-   * Follows a path below a folder. Symlinks are not followed.
+   * Resolves a path below a folder, without following symlinks.
    *
-   * @returns the folders on the way, beginning with `root`, and the entry at the end
-   * @throws NOT_FOUND
+   * @returns the folders along the path, starting with `root`, and the CID of the final entry
+   * @throws NOT_FOUND if the path doesn't exist
    */
   async resolve(
     root: CID,
@@ -179,7 +199,7 @@ export class IpfsContents {
     const folders: CID[] = []
     let cid = root
     for (const name of names) {
-      // Our folders are single blocks, and only their links have names.
+      // This node's folders are always single blocks, and only folder links have names.
       const links = cid.code === CODEC_DAG_PB ? decode(await this.load(cid, options)).Links : []
       const link = links.find(({ Name }) => Name === name)
       if (link === undefined) {
@@ -191,7 +211,10 @@ export class IpfsContents {
     return { folders, cid }
   }
 
-  /** Returns a block and everything below it, each node before its children. Repeated blocks are repeated. */
+  /**
+   * Yields a block and all its descendants, parents before children. A block that occurs more than
+   * once is yielded each time.
+   */
   async *tree(cid: CID, options: AbortOptions = {}): AsyncGenerator<UnixfsBlock> {
     const bytes = await this.load(cid, options)
     yield { cid, bytes }

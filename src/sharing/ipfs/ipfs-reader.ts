@@ -1,4 +1,4 @@
-/** Reads files and folders of IPFS from other programs. */
+/** Reads IPFS files and folders that are served by other programs. */
 import { LRUCache } from 'lru-cache'
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, DpsError } from '../../base/index.js'
@@ -14,19 +14,22 @@ import {
 } from '../../content/index.js'
 
 export interface BlockSource {
-  /** Returns a block, compared with its CID. */
+  /** Returns the bytes of a block after verifying them against its CID. */
   get(cid: CID, options?: AbortOptions): Promise<Uint8Array>
 }
 
 const HASH_IDENTITY = 0
 const EMPTY = sha256(new Uint8Array())
-/** Listing a folder loads the first block of each file, and reading the file needs it again. */
+/**
+ * Number of recent blocks to cache. Listing a folder loads the first block of each file, and
+ * reading the file needs it again.
+ */
 const RECENT_BLOCKS = 32
 
 /**
- * Reads UnixFS files and folders from a source of blocks. Its methods throw the errors of the source,
- * FAILED_PRECONDITION for a block that is malformed or of the wrong kind, and UNIMPLEMENTED for a hash other than
- * sha2-256 or identity.
+ * Reads UnixFS files and folders from a block source. Besides the source's own errors, its methods
+ * throw FAILED_PRECONDITION for a block that is malformed or of the wrong kind, and UNIMPLEMENTED
+ * for a hash other than sha2-256 or identity.
  */
 export class IpfsReader {
   readonly #source: BlockSource
@@ -39,10 +42,10 @@ export class IpfsReader {
   }
 
   /**
-   * Finds a file or folder.
+   * Looks up a file or folder by a CID and an optional path.
    *
-   * @param names the path below the CID
-   * @throws NOT_FOUND if a folder has no entry with this name
+   * @param names the components of the path below the CID
+   * @throws NOT_FOUND if a component doesn't exist
    */
   async open(cid: CID, names: readonly string[] = []): Promise<UnixfsEntry> {
     let found = await openUnixfs(cid, this.#load)
@@ -55,11 +58,16 @@ export class IpfsReader {
     throw new DpsError('NOT_FOUND', `${folder} has no entry ${JSON.stringify(name)}`)
   }
 
+  /** Yields the entries of a folder, each with its name. */
   entries(folder: CID): AsyncGenerator<UnixfsEntry & { name: string }> {
     return unixfsEntries(folder, this.#load)
   }
 
-  /** Yields the bytes of a file in order. @param range in bytes; by default the whole file */
+  /**
+   * Yields the bytes of a file in order.
+   *
+   * @param range the byte range to read; defaults to the whole file
+   */
   read(file: CID, range: { offset?: number; length?: number } = {}): AsyncGenerator<Uint8Array> {
     return readUnixfs(file, this.#load, range)
   }
@@ -78,7 +86,7 @@ export class IpfsReader {
       const message = `the block ${cid} has the hash 0x${code.toString(16)}, which can't be verified here`
       throw new DpsError('UNIMPLEMENTED', message)
     }
-    // Nodes of IPFS don't send the empty block.
+    // IPFS nodes don't send the empty block.
     if (compareDigests(digest, EMPTY) === 0) return new Uint8Array()
     return await this.#source.get(cid, options)
   }

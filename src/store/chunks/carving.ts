@@ -1,7 +1,8 @@
 /**
- * Finds chunk records in raw bytes of a table or a log, without relying on LevelDB's framing. A record can be recognised
- * because the header in its key has a checksum, and describes the value that follows. So a corrupt block costs only the
- * records whose own bytes are corrupt, not their neighbours.
+ * Carves chunk records out of the raw bytes of a table or log, without relying on LevelDB's
+ * framing. A record can be recognised because the header in its key has a checksum and describes
+ * the value that follows. A corrupt block therefore loses only the records whose own bytes are
+ * corrupt, and not their neighbours.
  */
 import { crc32 } from '../../base/index.js'
 import {
@@ -15,15 +16,21 @@ import type { RepairOptions } from '../../leveldb/index.js'
 import { CHUNK_KEY_BYTES, headerOfKey, sequenceKey, sequenceOfKey } from './keys.js'
 
 const SEQUENCE_BYTES = CHUNK_KEY_BYTES - RECORD_HEADER_BYTES
-/** In a table, LevelDB's tag lies between a key and its value. */
+/** Size, in bytes, of the tag that LevelDB stores between a key and its value in a table. */
 const TAG_BYTES = 8
-/** The first byte of a header. */
+/** Format version, which is the first byte of every record header. */
 const VERSION = 1
 
-/** Returns the sequence that the index has for a chunk. */
+/**
+ * Looks up the sequence number of a chunk in the index. Resolves to undefined if the chunk is
+ * unknown.
+ */
 export type Locate = (digest: Digest) => Promise<number | undefined>
 
-/** Returns the value of a key from uncompressed bytes of a table, if they contain it and its checksum is right. */
+/**
+ * Searches uncompressed table bytes for a key and returns its value. Returns undefined if the
+ * record isn't there or fails its checksum.
+ */
 export function findRecord(bytes: Buffer, key: Uint8Array): Buffer | undefined {
   const header = headerOfKey(key)
   const { sizeBytes, dataCrc } = decodeRecordHeader(header)
@@ -35,14 +42,18 @@ export function findRecord(bytes: Buffer, key: Uint8Array): Buffer | undefined {
   return undefined
 }
 
-/** The functions with which a repair saves the intact records of corrupt blocks. @param first the volume's first sequence */
+/**
+ * Creates the callbacks that a repair uses to recover intact records from corrupt blocks.
+ *
+ * @param first the first sequence number of the volume
+ */
 export function carvers(
   first: number,
   locate: Locate,
 ): Pick<RepairOptions, 'carveBlock' | 'carveBatch'> {
   return {
-    // A table omits the beginning of each key, so the sequence comes from the index. A record that isn't indexed gets an
-    // unused one within the range of its block.
+    // Keys in a table are prefix-compressed, so the sequence number has to come from the index. A
+    // record that isn't indexed gets an unused sequence number within its block's range.
     async carveBlock({ stored, after, upTo }) {
       const [low, high] = [Math.max(first, sequenceOfBound(after)), sequenceOfBound(upTo)]
       const rows: [Buffer, Buffer][] = []
@@ -55,7 +66,7 @@ export function carvers(
       }
       return rows
     },
-    // In a log, keys are complete, and each value follows its length.
+    // In a log, keys are stored in full, and each value is prefixed with its length.
     carveBatch: (bytes) =>
       [...recordsIn(bytes, varintBytes)]
         .filter(({ at }) => at >= SEQUENCE_BYTES)
@@ -66,14 +77,19 @@ export function carvers(
   }
 }
 
-/** @param gapBytes the distance between the key and a value of this size */
+/**
+ * Scans raw bytes and yields every intact record in them.
+ *
+ * @param gapBytes returns the number of bytes between a key and a value of the given size
+ */
 function* recordsIn(bytes: Buffer, gapBytes: (sizeBytes: number) => number) {
   for (let at = bytes.indexOf(VERSION); at >= 0; at = bytes.indexOf(VERSION, at + 1)) {
     const header = headerAt(bytes, at)
     if (header === undefined) continue
     const start = at + RECORD_HEADER_BYTES + gapBytes(header.sizeBytes)
     const value = bytes.subarray(start, start + header.sizeBytes)
-    // The hash and not just the CRC, because a stored file may itself contain something that looks like a record.
+    // Verify the hash and not just the CRC, because a stored file may itself contain data that
+    // looks like a record.
     if (Buffer.compare(sha256(value), header.digest) !== 0) continue
     yield { at, header, value }
     at = start + value.length - 1
@@ -81,7 +97,8 @@ function* recordsIn(bytes: Buffer, gapBytes: (sizeBytes: number) => number) {
 }
 
 function headerAt(bytes: Buffer, at: number): RecordHeader | undefined {
-  // A kind, and no flags. This spares most positions the cost of an exception.
+  // A valid header has a non-zero kind and no flags. Checking that first avoids the cost of an
+  // exception at most offsets.
   if (bytes[at + 1] === 0 || bytes[at + 2] !== 0 || bytes[at + 3] !== 0) return undefined
   try {
     return decodeRecordHeader(bytes.subarray(at, at + RECORD_HEADER_BYTES))
@@ -90,7 +107,10 @@ function headerAt(bytes: Buffer, at: number): RecordHeader | undefined {
   }
 }
 
-/** The index of a table may shorten the keys that separate its blocks. */
+/**
+ * Returns the sequence number of a block's boundary key. The key is padded, because a table's index
+ * may shorten the keys that separate blocks.
+ */
 function sequenceOfBound(bound: Buffer): number {
   return sequenceOfKey(Buffer.concat([bound], SEQUENCE_BYTES))
 }

@@ -1,17 +1,25 @@
-/** Checksums with which parts of a stored chunk can be checked without reading all of it. */
+/** Checksums that allow part of a stored chunk to be verified without reading the whole chunk. */
 import { crc32 } from '../../base/index.js'
 
-/** Parts of this size are read and checked at once. */
+/**
+ * Size, in bytes, of a part: the smallest unit of a chunk that can be read and verified on its own.
+ */
 export const PART_BYTES = 64 * 1024
 
 export interface Checksums {
-  /** CRC-32 of all bytes. */
+  /** CRC-32 of the whole chunk. */
   dataCrc: number
-  /** For each part, the CRC-32 of all bytes up to its end (u32). Empty for a chunk of one part. */
+  /**
+   * One u32 per part: the CRC-32 of the chunk from its start to the end of that part. Empty if the
+   * chunk has only one part.
+   */
   partCrcs: Uint8Array
 }
 
-/** Reads each byte once: the checksum of the last part is that of the whole chunk. */
+/**
+ * Computes the CRC-32 of a chunk and the cumulative CRCs of its parts in a single pass. The CRC of
+ * the last part equals that of the whole chunk.
+ */
 export function checksums(bytes: Uint8Array): Checksums {
   const parts = partsOf(bytes.length)
   if (parts < 2) return { dataCrc: crc32(bytes), partCrcs: new Uint8Array(0) }
@@ -24,7 +32,11 @@ export function checksums(bytes: Uint8Array): Checksums {
   return { dataCrc: crc, partCrcs }
 }
 
-/** @param bytes whole parts of the chunk, beginning with the part number `first` */
+/**
+ * Checks consecutive parts of a chunk against their cumulative CRCs.
+ *
+ * @param bytes one or more whole parts, starting with the part at index `first`
+ */
 export function arePartsIntact(bytes: Uint8Array, first: number, partCrcs: Uint8Array): boolean {
   const view = new DataView(partCrcs.buffer, partCrcs.byteOffset, partCrcs.length)
   const last = first + partsOf(bytes.length) - 1

@@ -1,10 +1,21 @@
 /**
- * The `index/` database: where each chunk is stored, and counts that change in the same writes.
+ * The `index/` database of a disk. It maps each chunk's digest to its location in the chunk log,
+ * and keeps counters that are updated in the same batches as the entries.
  *
- * It can be rebuilt from the keys of the chunk log, so its writes are not synced one by one. An
- * entry is written only after its record is durable (see LevelChunkStore). So after a power loss
- * the index may lack entries, but never has one without a record. Entries that were written after
- * the last checkpoint are found again in the log.
+ * The index can be rebuilt from the keys of the chunk log, so its writes are not synced
+ * individually. An entry is written only after its record is durable (see LevelChunkStore). After a
+ * power failure, the index may therefore be missing entries, but it never has an entry without a
+ * record. Entries written after the last checkpoint are recovered from the log.
+ *
+ * Besides the entries, the index stores the totals, the live and dead bytes of each region, the
+ * quarantined chunks, and the places that must be erased. The region counters tell a reclaim where
+ * to look without a scan of the whole index.
+ *
+ * LevelDB doesn't verify checksums, so a corrupt table can silently hide an entry, and a reclaim
+ * would then delete a live record. To detect this, each region also has a checksum over its live
+ * records, which must agree before the region is cleared. See docs/decisions/0131-damaged-rows.md.
+ *
+ * All modifications run through one serial queue, because each one is a read-modify-write.
  */
 import { existsSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
@@ -46,38 +57,49 @@ import {
 import { gradeOf, RegionChanges, type RegionUse, regionOf } from './regions.js'
 import type { VolumeNotes } from './volumes.js'
 
-/** More than LevelDB's write buffer needs for a row, beside its key and value. */
+/**
+ * Upper bound, in bytes, on the space that a row takes in LevelDB's write buffer in addition to its
+ * key and value.
+ */
 const ROW_OVERHEAD_BYTES = 64
 /**
- * A checkpoint flushes the write buffer once it holds so much for each chunk, or is full. Not sooner: after each flush,
- * lookups make LevelDB rewrite the whole index. See docs/decisions/0134-few-flushes-of-hashed-keys.md.
+ * Flush threshold, in unflushed bytes per indexed chunk. A checkpoint flushes the write buffer once
+ * it reaches this threshold or is full. Flushing sooner is expensive, because after each flush,
+ * lookups cause LevelDB to rewrite the whole index. See
+ * docs/decisions/0134-few-flushes-of-hashed-keys.md.
  */
 const UNFLUSHED_BYTES_PER_CHUNK = 8
 const REBUILD_HINT = 'try again: the node rebuilds the index from the chunks'
-/** Of the tables, a start verifies this much. */
+/** Number of bytes of index tables to verify at startup and in each scrub step. */
 const SCRUB_STEP_BYTES = 4 * 2 ** 20
 const LIST_BATCH = 1000
 const EMPTY = new Uint8Array(0)
 const REGIONS_MAX = Number.MAX_SAFE_INTEGER
-/** The rows that are not entries of chunks. Opening verifies their tables. */
+/**
+ * Key range of the rows that are not chunk entries. Their tables are verified when the index is
+ * opened.
+ */
 const OTHER_ROWS = { gte: new Uint8Array(8).fill(0xff), lt: new Uint8Array(64).fill(0xff) }
 const AFTER_ALL = new Uint8Array(DIGEST_BYTES + 2).fill(0xff)
 
 export interface IndexState {
   format: 1
-  /** Every live record with a smaller sequence is durably indexed. */
+  /** Every live record with a lower sequence number is durably indexed. */
   checkpoint: number
-  /** This sequence and all larger ones were never used. */
+  /** The next unused sequence number. Neither it nor any higher number has ever been used. */
   nextSequence: number
   volumes: VolumeNotes
-  /** A range of the log without live records that is being cleared. The next start finishes it. */
+  /**
+   * A range of the log that has no live records and is being cleared. If clearing is interrupted,
+   * the next startup finishes it.
+   */
   clearing?: SequenceRange
 }
 
-/** The part of the state that the caller of a checkpoint provides. */
+/** The fields of the index state that the caller supplies for a checkpoint. */
 export type Checkpoint = Omit<IndexState, 'format'>
 
-/** The number and the bytes of the chunks, without quarantined ones. */
+/** Number and total size, in bytes, of the stored chunks, excluding quarantined chunks. */
 export interface Totals {
   chunks: number
   bytes: number
@@ -89,7 +111,10 @@ export interface IndexEntry {
 }
 
 export interface IndexMove extends IndexEntry {
-  /** The old sequence, if there was an entry. An entry that has changed meanwhile is not moved. */
+  /**
+   * The entry's previous sequence number, or undefined if there was no entry. The move is skipped
+   * if the entry has changed since.
+   */
   from: number | undefined
 }
 
@@ -101,25 +126,38 @@ type IndexOp =
 type Write = { type: 'put'; key: Uint8Array; value: Uint8Array } | { type: 'del'; key: Uint8Array }
 
 export interface ChunkIndexInit {
-  /** LevelDB's write buffer. @default by the memory budget */
+  /**
+   * Size of LevelDB's write buffer, in bytes.
+   * @default derived from the memory budget
+   */
   bufferBytes?: number
-  /** Verifies all tables before it opens. Otherwise each one is verified when it is first needed. @default false */
+  /**
+   * Verifies all tables before opening the index. Otherwise, each table is verified on first use.
+   * @default false
+   */
   verifiesAll?: boolean
-  /** Called when the index turns out to be corrupt. The next `open` then fails. */
+  /** Called when corruption is detected in the index. The next `open` then fails. */
   onDamage?(error: DpsError): void
 }
 
+/**
+ * Maps the digest of each chunk on one disk to its location in the chunk log, and tracks space
+ * usage per region.
+ */
 export class ChunkIndex {
   readonly #path: string
   readonly #init: ChunkIndexInit
   #opened: ScrubbedDb | undefined
   #totals: Totals = { chunks: 0, bytes: 0 }
   readonly #bufferBytes: number
-  /** Written since the last flush. While that fits into the buffer, it is in one log file, and a synced write covers it. */
+  /**
+   * Bytes written since the last flush. As long as they fit in the write buffer, they are in a
+   * single log file, so one synced write makes them all durable.
+   */
   #unflushedBytes = 0
-  /** Runs changes one at a time, because each one reads, decides and writes. */
+  /** Serialises modifications, because each one is a read-modify-write. */
   readonly #changing = new SerialQueue()
-  /** The records that {@link quarantined} lists, by the keys of their digests. */
+  /** Locations of the records that {@link quarantined} lists, keyed by `digestKey`. */
   readonly #quarantine = new Map<string, Location>()
   readonly #toErase = new Set<number>()
   #newest: number | undefined
@@ -135,7 +173,12 @@ export class ChunkIndex {
     return this.#opened
   }
 
-  /** @throws DATA_LOSS when the index is corrupt: close it, move it aside and rebuild it. */
+  /**
+   * Opens the index and returns its saved state, or undefined if it has none yet.
+   *
+   * @throws DATA_LOSS if the index is corrupt. The caller should close it, move it aside and
+   *   rebuild it
+   */
   async open(): Promise<IndexState | undefined> {
     const make = () =>
       levelDb(this.#path, {
@@ -161,15 +204,17 @@ export class ChunkIndex {
     return state
   }
 
+  /** Waits for pending modifications, then closes the database. */
   async close(): Promise<void> {
     await this.#changing.close()
     await this.#opened?.close()
   }
 
   /**
-   * Makes everything written so far survive a power loss, then saves the state that says so.
+   * Makes all previous index writes durable, then saves the checkpoint that records this.
    *
-   * @param options.isLast before a stop: it leaves the next start no log to read
+   * @param options.isLast true for the final checkpoint before shutdown. It always flushes, so that
+   *   the next startup has no log to replay
    */
   checkpoint(part: Checkpoint, { isLast = false } = {}): Promise<void> {
     return this.#changing.run(async () => {
@@ -182,7 +227,7 @@ export class ChunkIndex {
     })
   }
 
-  /** Saves only the state, synced. */
+  /** Saves the index state with a synced write, without flushing the write buffer. */
   save(part: Checkpoint): Promise<void> {
     return this.#changing.run(() => this.#save(part))
   }
@@ -201,17 +246,28 @@ export class ChunkIndex {
     await this.#guard(writeBatch(this.#db, writes, options))
   }
 
-  /** Whether {@link findSync} may be called for this digest. */
+  /**
+   * Checks whether {@link findSync} may be called for this digest, which requires its tables to be
+   * verified already.
+   */
   canFindSync(digest: Digest): boolean {
     return this.#db.isVerified(digest)
   }
 
-  /** Like {@link find}, but blocks the event loop. @throws LevelDB's own errors */
+  /**
+   * Looks up one digest synchronously, blocking the event loop. See {@link find}.
+   *
+   * @throws LevelDB's errors, untranslated
+   */
   findSync(digest: Digest): Location | undefined {
     const value = this.#db.getSync(digest)
     return value && decodeLocation(value)
   }
 
+  /**
+   * Returns the location of each chunk in the log, or undefined if the chunk is not indexed or is
+   * quarantined.
+   */
   async find(digests: readonly Digest[]): Promise<(Location | undefined)[]> {
     await this.#guard(this.#db.verify(digests))
     const [only] = digests
@@ -224,10 +280,10 @@ export class ChunkIndex {
   }
 
   /**
-   * Adds entries of durable records. If a chunk has several records, the latest one wins. A chunk
-   * that is stored again is no longer listed as damaged.
+   * Adds entries for records that are already durable. If a chunk has several records, the newest
+   * one wins. Storing a chunk again removes it from quarantine.
    *
-   * @param applied called in the same turn in which the totals change.
+   * @param applied called in the same event loop turn in which the totals are updated
    */
   add(entries: readonly IndexEntry[], applied?: () => void): Promise<void> {
     return this.#changing.run(() => this.#add(entries, applied))
@@ -249,8 +305,8 @@ export class ChunkIndex {
   }
 
   /**
-   * Updates the locations of records that a reclaim copied. Entries that changed meanwhile stay
-   * unchanged.
+   * Updates the locations of records that a reclaim has copied. Entries that have changed in the
+   * meantime are left as they are.
    */
   move(entries: readonly IndexMove[]): Promise<void> {
     return this.#changing.run(async () => {
@@ -269,10 +325,12 @@ export class ChunkIndex {
   }
 
   /**
-   * Removes entries, also quarantined ones, that have not changed since the caller read them.
+   * Removes entries, including quarantined ones, unless they have changed since the caller read
+   * them.
    *
-   * @param placeToErase returns the place of a record. The same write adds it to {@link toErase}
-   * @returns the removed ones
+   * @param placeToErase maps a record to its place, which is added to {@link toErase} in the same
+   *   batch
+   * @returns the entries that were removed
    */
   remove(
     entries: readonly IndexEntry[],
@@ -297,7 +355,12 @@ export class ChunkIndex {
     })
   }
 
-  /** @returns false when the chunk was moved or deleted meanwhile. */
+  /**
+   * Moves a chunk's entry to quarantine, so that the chunk counts as absent while its record stays
+   * on disk.
+   *
+   * @returns false if the chunk was moved or deleted in the meantime
+   */
   quarantine(digest: Digest, at: Location, reason: string): Promise<boolean> {
     return this.#changing.run(async () => {
       const [now] = await this.find([digest])
@@ -341,11 +404,12 @@ export class ChunkIndex {
     if (this.#newest !== newest)
       writes.push({ type: 'put', key: NEWEST_KEY, value: sequenceKey(this.#newest!) })
     await this.#write(writes, totals, regions)
-    // Only after the write, so that a concurrent read finds a returning chunk in the quarantine or in the index.
+    // Update this only after the write, so that a concurrent read always finds a re-stored chunk
+    // either in quarantine or in the index.
     for (const key of released) this.#quarantine.delete(key)
   }
 
-  /** Writes rows together with the changes of the counts. */
+  /** Writes rows in the same batch as the resulting updates to the totals and region counters. */
   async #write(writes: Write[], added: Totals, regions: RegionChanges): Promise<void> {
     if (writes.length === 0 && regions.size === 0 && !added.chunks && !added.bytes) return
     const tallies = await this.#tallies([...regions.keys()])
@@ -372,13 +436,16 @@ export class ChunkIndex {
     this.#totals = totalsOf(value)
   }
 
-  /** The counts of these regions. */
+  /** Returns the live and dead bytes of each of the given regions. */
   async uses(regions: readonly number[]): Promise<RegionUse[]> {
     const values = await this.#guard(this.#db.getMany(regions.map((each) => regionKey(each))))
     return values.map(useOf)
   }
 
-  /** The counts with the checksums. Regions that an earlier build has begun have no checksum. */
+  /**
+   * Returns the byte counters and the checksum of each region. Regions that were started by an
+   * older build have no checksum.
+   */
   async #tallies(regions: readonly number[]): Promise<(RegionUse & { sum: number | undefined })[]> {
     const keys = regions.flatMap((region) => [regionKey(region), sumKey(region)])
     const values = await this.#guard(this.#db.getMany(keys))
@@ -389,11 +456,12 @@ export class ChunkIndex {
   }
 
   /**
-   * Call it before a region is cleared, when its live records are copied. LevelDB checks no checksums, so a damaged
-   * table can hide or change an entry without an error.
+   * Checks whether a region is safe to clear. Call it after the region's live records have been
+   * copied. The check is needed because LevelDB doesn't verify checksums, so a corrupt table can
+   * silently hide or alter an entry.
    *
-   * @param listedBytes the bytes of all records that the log has in this region
-   * @returns whether the counts confirm that each record was freed, moved or quarantined
+   * @param listedBytes the total size of all records that the log has in this region
+   * @returns true if the counters confirm that every record was freed, moved or quarantined
    */
   isEmptied(region: number, listedBytes: number): Promise<boolean> {
     return this.#changing.run(async () => {
@@ -404,7 +472,11 @@ export class ChunkIndex {
     })
   }
 
-  /** Replaces the counts of a region. @param records all that the log has there */
+  /**
+   * Recomputes the counters and checksum of a region from its records.
+   *
+   * @param records every record that the log has in this region
+   */
   reset(region: number, records: readonly IndexEntry[]): Promise<void> {
     return this.#changing.run(async () => {
       const changes = this.#quarantinedIn(region)
@@ -429,7 +501,10 @@ export class ChunkIndex {
     return changes
   }
 
-  /** The regions that are worth clearing, up to this grade, with their counts. */
+  /**
+   * Returns the regions that are worth clearing, up to and including the grade `gradeMax`, with
+   * their byte counters.
+   */
   async nominated(gradeMax: number): Promise<Map<number, RegionUse>> {
     const range = { gte: regionKey(0, 0), lt: regionKey(REGIONS_MAX, gradeMax) }
     const rows = await this.#guard(this.#db.iterator(range).all())
@@ -437,17 +512,19 @@ export class ChunkIndex {
   }
 
   /**
-   * The places with removed records whose bytes must still leave the disk. A place is the part of a region that is in
-   * one volume, and is named by its first sequence.
+   * The places that still contain removed records whose bytes must be erased from the disk. A place
+   * is the part of a region that lies within one volume, and is identified by its first sequence
+   * number.
    */
   get toErase(): number[] {
     return [...this.#toErase]
   }
 
   /**
-   * Notes that these regions, and these places of {@link toErase}, have no dead records any more.
+   * Records that the given regions, and the given places from {@link toErase}, no longer contain
+   * dead records.
    *
-   * @returns the dead bytes of the regions until now
+   * @returns the total dead bytes that the regions had before
    */
   cleared(regions: readonly number[], places: readonly number[]): Promise<number> {
     return this.#changing.run(async () => {
@@ -464,7 +541,7 @@ export class ChunkIndex {
     })
   }
 
-  /** Lists entries in digest order, as they were when the iteration began. */
+  /** Yields batches of entries in digest order, from a snapshot taken when the iteration starts. */
   async *list(options: AbortOptions & { after?: Digest } = {}): AsyncGenerator<IndexEntry[]> {
     const { after, signal } = options
     const iterator = this.#db.iterator(after ? { gt: after } : {})
@@ -490,19 +567,24 @@ export class ChunkIndex {
     }
   }
 
+  /** Whether any chunk is in quarantine. */
   get hasQuarantined(): boolean {
     return this.#quarantine.size > 0
   }
 
+  /**
+   * Returns the location of a quarantined chunk, or undefined if the chunk is not in quarantine.
+   */
   findQuarantined(digest: Digest): Location | undefined {
     return this.#quarantine.get(digestKey(digest))
   }
 
-  /** In the order of the log. */
+  /** Returns the locations of all quarantined records, sorted by sequence number. */
   quarantinedRecords(): Location[] {
     return [...this.#quarantine.values()].sort((a, b) => a.sequence - b.sequence)
   }
 
+  /** Yields the quarantined chunks in digest order, each with the reason for its quarantine. */
   async *quarantined(): AsyncGenerator<IndexEntry & { reason: string }> {
     const range = { gte: quarantineKey(new Uint8Array(DIGEST_BYTES)), lt: AFTER_QUARANTINE }
     for await (const [key, value] of this.#db.iterator(range)) {
@@ -513,10 +595,12 @@ export class ChunkIndex {
   }
 
   /**
-   * Reads all entries, and corrects the totals. Changes go on meanwhile.
+   * Scans all entries, corrects the totals, and checks the region counters. Modifications continue
+   * during the scan.
    *
-   * @param pace called after each thousand entries
-   * @returns `doubted`: the regions whose counts disagree with their entries. Either may be wrong
+   * @param pace called after every 1,000 entries
+   * @returns `doubted` lists the regions whose counters disagree with their entries. Either side
+   *   may be the wrong one
    */
   async recount(
     pace: () => Promise<void>,
@@ -525,9 +609,9 @@ export class ChunkIndex {
     const sums = new Map<number, number | undefined>()
     const lacking = { chunks: 0, bytes: 0 }
     const regions = new RegionChanges()
-    // No other rows follow those of the regions.
+    // The region rows are the last rows in the database.
     const firstRegion = regionKey(0)
-    // One iterator sees the entries and the counts of the same moment.
+    // Use a single iterator, so that entries and counters come from the same snapshot.
     const iterator = this.#db.iterator({ fillCache: false })
     try {
       for (;;) {
@@ -563,12 +647,15 @@ export class ChunkIndex {
     return { wereTotalsWrong: lacking.chunks !== 0 || lacking.bytes !== 0, doubted }
   }
 
-  /** No entry has a larger sequence. Undefined if that is not known. */
+  /** An upper bound on the sequence numbers of all entries, or undefined if it is unknown. */
   get newest(): number | undefined {
     return this.#newest
   }
 
-  /** Call it when the removal of all entries with a larger sequence is durable. */
+  /**
+   * Lowers {@link newest} to `sequence`. Call it once the removal of all entries with a higher
+   * sequence number is durable.
+   */
   lowerNewest(sequence: number): Promise<void> {
     return this.#changing.run(async () => {
       await this.#batch([{ type: 'put', key: NEWEST_KEY, value: sequenceKey(sequence) }])
@@ -576,11 +663,12 @@ export class ChunkIndex {
     })
   }
 
+  /** Number and total size of the indexed chunks, excluding quarantined chunks. */
   get totals(): Totals {
     return this.#totals
   }
 
-  /** The size of its files. */
+  /** Returns the size of the index on disk, in bytes. */
   usedBytes(): Promise<number> {
     return levelBytes(this.#opened, this.#path)
   }
@@ -590,10 +678,10 @@ export class ChunkIndex {
       return await work
     } catch (error) {
       const failure = levelError(error, this.#path, REBUILD_HINT)
-      // Without its folder, the index isn't damaged: the disk was emptied or removed.
+      // If the folder itself is gone, the index isn't corrupt: the disk was emptied or removed.
       const isHere = failure.code === 'DATA_LOSS' && existsSync(this.#path)
       if (isHere) {
-        // The disk may be full or read-only.
+        // Ignore errors, because the disk may be full or read-only.
         await writeFile(`${this.#path}${REBUILD_SUFFIX}`, '').catch(() => {})
         this.#init.onDamage?.(failure)
       }
@@ -602,7 +690,7 @@ export class ChunkIndex {
   }
 }
 
-/** Suffix of a file beside the database that requests a rebuild at the next start. */
+/** Suffix of a flag file, next to the index, that requests a rebuild at the next startup. */
 export const REBUILD_SUFFIX = '.rebuild'
 const AFTER_QUARANTINE = quarantineKey(new Uint8Array(DIGEST_BYTES).fill(0xff))
 

@@ -1,8 +1,19 @@
 /**
- * The volumes of `chunks/`, used as one log of records with growing keys and a barrier.
+ * The chunk log: presents the volumes in `chunks/` as one append-only log of records with
+ * increasing keys and a durability barrier.
  *
- * Because keys only grow, LevelDB's tables never overlap, and its compactions are renames. So
- * this class only appends. The exception is a reclaim, which pauses all writes meanwhile.
+ * Each key starts with a sequence number, which is the record's byte position in the log. Because
+ * keys only increase, LevelDB's tables don't overlap, and its compactions merely move files between
+ * levels instead of rewriting data. This class therefore only appends. The exception is a reclaim,
+ * which deletes a range and pauses appends while it writes the deletions.
+ *
+ * Appends are not synced individually. {@link ChunkLog.sync} makes them durable by writing an
+ * empty, synced marker. A synced write only covers LevelDB's current log file, so if the appends
+ * may span several log files, the memtable is flushed first. For the same reason, the last volume
+ * is flushed and synced before a new volume is started.
+ *
+ * After a failed write, LevelDB may acknowledge later writes and then lose them. So the first
+ * failure is permanent: every later append and sync is rejected, and the owner must open a new log.
  */
 import {
   type AbortOptions,
@@ -35,42 +46,53 @@ import {
 } from './volumes.js'
 
 /**
- * Memory that one record costs in the memtable beside its bytes. Estimated high; see
- * `#oneLogBytes`.
+ * Memory, in bytes, that a record takes in the memtable in addition to its data. This is
+ * deliberately an overestimate; see `#oneLogBytes`.
  */
 const RECORD_OVERHEAD_BYTES = 512
 /**
- * Values of at least this size are put one by one. `db.put` copies once in this thread and once
- * in libuv's thread, while a batch copies twice or more in this thread. A chained batch also
- * keeps its memory until the next JavaScript garbage collection (0.6 GB while 2 GiB were
- * written).
+ * Minimum size, in bytes, of a value that is written with its own `db.put` instead of in a batch.
+ * `db.put` copies the value once on this thread and once on a libuv thread, whereas a batch copies
+ * it at least twice on this thread. A chained batch also holds its memory until the next JavaScript
+ * garbage collection (0.6 GB while writing 2 GiB).
  */
 const SINGLE_PUT_BYTES = 64 * 1024
-/** Small records are written in groups of at most this size. */
+/** Maximum total size, in bytes, of the small records in one batched write. */
 const GROUP_BYTES_MAX = 1024 * 1024
 const GROUP_RECORDS_MAX = 1024
 /**
- * A barrier flushes the memtable once it has this much of small records. They arrive slowly, and would keep the whole
- * write buffer in memory. Large tables are only needed for large records, of which a disk has terabytes.
+ * Amount of small records, in bytes, above which a barrier flushes the memtable. Small records
+ * arrive slowly, so they would otherwise keep the whole write buffer in memory. Large tables only
+ * matter for large records, of which a disk holds terabytes.
  */
 const SMALL_BYTES_MAX = 8 * 1024 * 1024
-/** When writes pause for this long, a memtable of more than {@link SMALL_BYTES_MAX} is flushed, which frees its memory. */
+/**
+ * Idle time after which a memtable larger than {@link SMALL_BYTES_MAX} is flushed to free its
+ * memory.
+ */
 const IDLE_FLUSH_MS = 4000
 /**
- * With more writes in flight, LevelDB stalls them, and they block libuv threads that other work
- * needs.
+ * Maximum number of concurrent LevelDB writes. LevelDB would stall additional writes, and they
+ * would block libuv threads that other work needs.
  */
 const WRITES_IN_FLIGHT_MAX = 2
 /**
- * Bytes by which a marker advances the sequence. Any number except zero makes the markers' keys differ.
+ * Amount by which a marker advances the sequence number. Any non-zero value keeps the markers' keys
+ * distinct.
  */
 const MARKER_BYTES = 64
-/** The largest range that is cleared in one step. It bounds the time of one compaction. */
+/**
+ * Maximum size, in bytes, of the range that is cleared in one step. It limits the duration of each
+ * compaction.
+ */
 const CLEAR_BYTES_MAX = 1024 ** 3
 
 const NO_INDEX: RepairHooks = { locate: async () => undefined, onRepaired: () => {} }
 
-/** The next position in the logs of all disks of a node. A record that is stored later has a larger one. */
+/**
+ * The next sequence number, shared by the logs of all disks of a node, so that a record stored
+ * later always has a higher number.
+ */
 export interface SharedSequence {
   next: number
 }
@@ -88,7 +110,7 @@ interface Queued {
   group: Group
 }
 
-/** Tracks the records of one append. */
+/** Tracks the completion of the records in one `append` call. */
 interface Group {
   left: number
   isLast: boolean
@@ -96,12 +118,17 @@ interface Group {
   reject(error: unknown): void
 }
 
+/**
+ * Appends chunk records to the volumes of one disk, makes them durable, reads them, and clears
+ * ranges that are no longer needed.
+ */
 export class ChunkLog {
   readonly volumes: Volumes
   readonly #path: string
   /**
-   * Up to this many bytes since the last flush, all appends are certainly in one log file: LevelDB
-   * starts the next file when the memtable (bytes and a skip list) is larger than the write buffer.
+   * Number of bytes that can be appended after a flush with the guarantee that they all go to one
+   * log file. LevelDB starts a new log file when the memtable (the data plus a skip list) outgrows
+   * the write buffer.
    */
   readonly #oneLogBytes: number
   #queue: Queued[] = []
@@ -109,25 +136,35 @@ export class ChunkLog {
   #inFlight = 0
   #pauses = 0
   #idleWaiters: (() => void)[] = []
-  /** Bytes since the last flush, including the overhead of each record; see `#oneLogBytes`. */
+  /**
+   * Bytes appended since the last flush, including the overhead of each record. See `#oneLogBytes`.
+   */
   #appendedBytes = 0
-  /** The part of them that is in small records. */
+  /** The portion of `#appendedBytes` that belongs to small records. */
   #smallBytes = 0
-  /** The part of them that LevelDB is still writing. */
+  /** The portion of `#appendedBytes` that LevelDB is still writing. */
   #inFlightBytes = 0
   readonly #syncing = new SerialQueue()
   /** True during a sync or a flush. */
   #isSyncing = false
-  /** True while the last volume is compacted, which begins new log files at unknown moments. */
+  /**
+   * True while the last volume is being compacted, which starts new log files at unpredictable
+   * times.
+   */
   #isCompacting = false
   #unsynced = false
-  /** Sequence of the last record passed to LevelDB. */
+  /** Sequence number of the last record passed to LevelDB. */
   #lastWritten = 0
   #idleFlush: NodeJS.Timeout | undefined
   #failure: DpsError | undefined
   readonly #shared: SharedSequence
 
-  /** @param layout by default, tables are as large as the memory budget allows */
+  /**
+   * Creates a log that is not open yet.
+   *
+   * @param layout volume and table sizes. By default, tables are as large as the memory budget
+   *   allows
+   */
   constructor(
     path: string,
     shared: SharedSequence = { next: 1 },
@@ -142,6 +179,7 @@ export class ChunkLog {
     this.#shared = shared
   }
 
+  /** The sequence number that the next record will get. */
   get nextSequence(): number {
     return this.#shared.next
   }
@@ -154,7 +192,10 @@ export class ChunkLog {
     return this.volumes.last.db
   }
 
-  /** Whether a synced write makes all earlier ones durable too. See {@link sync}. */
+  /**
+   * Whether all appends since the last flush are in one log file, so that a synced write makes them
+   * all durable. See {@link sync}.
+   */
   get #isOneLog(): boolean {
     return this.#appendedBytes <= this.#oneLogBytes && !this.#isCompacting
   }
@@ -163,12 +204,16 @@ export class ChunkLog {
     return !this.#isOneLog || this.#smallBytes > SMALL_BYTES_MAX
   }
 
-  /** The first error of a write. After it, every write and every sync fails. */
+  /** The first write error, if any. Once it is set, all writes and syncs fail. */
   get failure(): DpsError | undefined {
     return this.#failure
   }
 
-  /** @returns a sequence above those of all keys on this disk */
+  /**
+   * Opens the log and advances the shared sequence number past its last record.
+   *
+   * @returns a sequence number that is higher than that of every key on this disk
+   */
   async open(options?: VolumesStart): Promise<number> {
     const last = await this.volumes.open(options)
     const { first } = this.volumes.last
@@ -177,17 +222,18 @@ export class ChunkLog {
     return this.#lastWritten + (last === undefined ? 0 : 1)
   }
 
+  /** Rejects the queued appends, waits for any sync in progress, and closes the volumes. */
   async close(): Promise<void> {
     this.#fail(new DpsError('UNAVAILABLE', 'the chunk store is closed'))
     clearTimeout(this.#idleFlush)
-    // A new volume may be opening.
+    // Wait for the queue, because a new volume may be in the middle of opening.
     await this.#syncing.settled()
     await this.volumes.close()
   }
 
   /**
-   * Reserves the next position in the log. Records must be appended in the order of their
-   * positions.
+   * Reserves the next position in the log for a record of the given size, and returns its sequence
+   * number. Records must be appended in sequence order.
    */
   reserve(sizeBytes: number): number {
     const sequence = this.nextSequence
@@ -196,10 +242,11 @@ export class ChunkLog {
   }
 
   /**
-   * Writes records at positions that were reserved in the same turn. Resolves when all are
-   * written (not durable); then the buffers may be reused.
+   * Writes records whose positions were reserved in the same event loop turn. Resolves once all of
+   * them are written, but not yet durable; the caller may then reuse the buffers.
    *
-   * @param isLast true if {@link sync} follows at once. The last write may then do its work
+   * @param isLast true if {@link sync} follows immediately, in which case the last write may be
+   *   synced in its place
    */
   append(records: readonly NewRecord[], isLast = false): Promise<void> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure)
@@ -217,11 +264,11 @@ export class ChunkLog {
   #flushWhenIdle(): void {
     const flush = async () => {
       if (this.#appendedBytes <= SMALL_BYTES_MAX) return
-      // A flush that runs out of space would make LevelDB refuse all writes.
+      // A flush that runs out of space would make LevelDB reject all further writes.
       const { freeBytes } = await fileSystemSpace(this.#path)
       if (freeBytes > 2 * this.#appendedBytes) await this.flush()
     }
-    // The next write reports a failure.
+    // Errors are ignored here, because the next write reports them.
     this.#idleFlush ??= setTimeout(() => flush().catch(() => {}), IDLE_FLUSH_MS).unref()
     this.#idleFlush.refresh()
   }
@@ -233,7 +280,7 @@ export class ChunkLog {
       this.#head < this.#queue.length
     ) {
       if (this.volumes.isBeyondLast(this.#queue[this.#head]!.sequence)) {
-        // A failure rejects the queued records.
+        // On failure, the queued records are rejected with the error.
         this.#whilePaused(() => this.#beginVolume()).catch(() => {})
         return
       }
@@ -262,7 +309,10 @@ export class ChunkLog {
     }
   }
 
-  /** Later barriers sync only the new volume, so all records of the last one become durable first. */
+  /**
+   * Starts a new volume. The records in the current volume are made durable first, because later
+   * barriers sync only the new one.
+   */
   async #beginVolume(): Promise<void> {
     await this.#flush()
     await this.#writeMarker()
@@ -272,7 +322,7 @@ export class ChunkLog {
     this.#lastWritten = Math.max(this.#lastWritten, sequence - 1)
   }
 
-  /** Takes one large record, or a group of small ones, from the queue. */
+  /** Dequeues the next write: either one large record or a batch of small ones. */
   #next(): Queued[] {
     const items: Queued[] = []
     let bytes = 0
@@ -296,7 +346,8 @@ export class ChunkLog {
   }
 
   async #write(items: readonly Queued[]): Promise<void> {
-    // Under the same conditions as a marker, a synced write makes all earlier ones durable too.
+    // A synced write can stand in for a marker if the same conditions hold: it then makes all
+    // earlier writes durable too.
     const isAlone = this.#inFlight === 1 && this.#head === this.#queue.length && !this.#isSyncing
     const sync = items.at(-1)!.group.isLast && isAlone && !this.#needsFlush
     const options = sync ? { sync } : {}
@@ -305,22 +356,22 @@ export class ChunkLog {
     if (items.length === 1) await this.#db.put(first!.key, first!.bytes, options)
     else {
       const puts = items.map(({ key, bytes }) => ({ type: 'put' as const, key, value: bytes }))
-      // Options are copied into each operation, which doubles its cost.
+      // Avoid passing options, because they are copied into each operation, which doubles its cost.
       await (sync ? this.#db.batch(puts, options) : this.#db.batch(puts))
     }
-    // A marker that was sent later may have overtaken these records on another thread.
+    // A marker that was issued later may have overtaken these records on another thread.
     if (!sync) this.#unsynced = true
     else if (this.#lastWritten === last && !this.#isCompacting) this.#unsynced = false
   }
 
   /**
-   * Makes everything written before this call survive a power loss.
+   * Makes all records that were written before this call durable.
    *
-   * While all appends since the last flush are in one log file, one synced write (a marker) is
+   * If all appends since the last flush are in one log file, a single synced write (a marker) is
    * enough. Otherwise the memtable is flushed first, by compacting an empty range. That call
-   * hides write errors, and the synced marker after it reveals them. A synced write alone would
-   * not be enough, because it can survive while records in an earlier log file are lost
-   * (google/leveldb#193).
+   * swallows write errors, but the synced marker that follows reports them. A synced write alone
+   * would not be enough, because it can survive a power failure that loses records in an earlier
+   * log file (google/leveldb#193).
    */
   sync(): Promise<void> {
     return this.#exclusive(async () => {
@@ -328,8 +379,8 @@ export class ChunkLog {
       this.#unsynced = false
       if (!this.#needsFlush) {
         await this.#writeMarker()
-        // Records that were appended while the marker was written are counted too: still one log
-        // file.
+        // Check again, because records that were appended while the marker was being written may
+        // have started a new log file.
         if (this.#isOneLog) return
       }
       await this.#flush()
@@ -344,9 +395,9 @@ export class ChunkLog {
   }
 
   /**
-   * The marker's key must be larger than those of written records and smaller than those of
-   * queued ones. Such a number is always free, because a record advances the sequence by its size
-   * in bytes.
+   * Picks the sequence number for a marker. It must be higher than that of all written records and
+   * lower than that of all queued ones. Such a number is always available, because each record
+   * advances the sequence by its size in bytes.
    */
   #markerSequence(): number {
     if (this.#head < this.#queue.length) return ++this.#lastWritten
@@ -356,23 +407,26 @@ export class ChunkLog {
     return sequence
   }
 
-  /** The free space that {@link flush} needs for a moment. */
+  /**
+   * Returns the size, in bytes, of LevelDB's unflushed log files, which is the free space that
+   * {@link flush} temporarily needs.
+   */
   unflushedBytes(): Promise<number> {
     return fileBytes(this.volumes.lastPath, (name) => name.endsWith('.log'))
   }
 
-  /** Resolves when everything written so far is in tables. */
+  /** Flushes the memtable, and resolves once all records written so far are in tables. */
   flush(): Promise<void> {
     return this.#exclusive(() => this.#flush())
   }
 
   /**
-   * Writes the memtable as a table and starts a new log file. Hides errors; the next marker
-   * reveals them.
+   * Writes the memtable to a table and starts a new log file. Errors are swallowed here and
+   * reported by the next marker.
    */
   async #flush(): Promise<void> {
-    // Reset before the flush, because records that are being written or appended meanwhile may
-    // already be in the new log file.
+    // Reset the counters before the flush, because records that are in flight or are appended
+    // during the flush may go to the new log file.
     this.#appendedBytes = this.#inFlightBytes
     this.#smallBytes = 0
     await this.#db.compactRange(AFTER_ALL_CHUNKS, AFTER_ALL_CHUNKS)
@@ -380,8 +434,8 @@ export class ChunkLog {
   }
 
   /**
-   * Runs one sync or flush at a time: a marker written during a flush would confirm records that
-   * are only in the log file that is being flushed.
+   * Runs one sync or flush at a time. A marker written during a flush would otherwise acknowledge
+   * records that exist only in the log file being flushed.
    */
   #exclusive(work: () => Promise<void>): Promise<void> {
     return this.#syncing.run(async () => {
@@ -393,14 +447,15 @@ export class ChunkLog {
         this.#fail(levelError(error, this.#path))
       }
       this.#isSyncing = false
-      // Also fails when another write failed meanwhile: this handle must not confirm anything any
-      // more.
+      // Also fail if a concurrent write has failed, because this handle must not acknowledge
+      // anything after that.
       if (this.#failure !== undefined) throw this.#failure
     })
   }
 
   /**
-   * Returns the bytes without checking them. The buffer belongs to the caller.
+   * Reads the bytes of a record without verifying them, or returns undefined if the record is not
+   * found. The caller owns the returned buffer.
    *
    * @throws the errors of {@link Volume.read}
    */
@@ -409,19 +464,25 @@ export class ChunkLog {
     return volume && this.volumes.read(volume, chunkKey(digest, at), at.sizeBytes)
   }
 
-  /** Whether {@link readSync} is possible for this record. */
+  /**
+   * Checks whether {@link readSync} can be used for this record, which is the case if it is in the
+   * last volume.
+   */
   canReadSync({ sequence }: Location): boolean {
     return sequence >= this.volumes.last.first
   }
 
-  /** Like {@link read}, but blocks the event loop. Undefined if only {@link read} can find the record. */
+  /**
+   * Reads a record synchronously, blocking the event loop. Returns undefined if the caller must
+   * fall back to {@link read}.
+   */
   readSync(digest: Digest, at: Location): Uint8Array | undefined {
     return this.volumes.last.readSync(chunkKey(digest, at), at.sizeBytes)
   }
 
   /**
-   * Like {@link read}, for a part of the bytes. Returns `undefined` if the record isn't in a table
-   * yet.
+   * Reads a byte range of a record without verifying it. Returns `undefined` if the record has not
+   * been flushed to a table yet.
    */
   async readPart(digest: Digest, at: Location, part: PartOfChunk): Promise<Uint8Array | undefined> {
     const volume = this.volumes.of(at.sequence)
@@ -429,14 +490,17 @@ export class ChunkLog {
   }
 
   /**
-   * Continues at `sequence`, leaving a gap, so that everything before it can be cleared as a
-   * whole region.
+   * Advances the next sequence number to at least `sequence`. This leaves a gap, so that everything
+   * before it can be cleared as a whole region.
    */
   skipTo(sequence: number): void {
     this.nextSequence = Math.max(this.nextSequence, sequence)
   }
 
-  /** Lists the keys of the records in a range, without markers, and without those of damaged volumes. See {@link Volumes.keys}. */
+  /**
+   * Yields batches of record keys in a sequence range, skipping markers and corrupt volumes. See
+   * {@link Volumes.keys}.
+   */
   async *keysFrom(
     from: number,
     to = Number.MAX_SAFE_INTEGER,
@@ -448,8 +512,8 @@ export class ChunkLog {
   }
 
   /**
-   * Deletes a range of sequences and gives its space back. It must not contain live records. Damaged volumes stay as
-   * they are.
+   * Deletes all records in a sequence range and frees their disk space. The range must not contain
+   * live records. Corrupt volumes are left untouched.
    */
   async clear(range: SequenceRange, { signal }: AbortOptions = {}): Promise<void> {
     for (const { volume, from, to } of this.volumes.within(range)) {
@@ -463,8 +527,9 @@ export class ChunkLog {
   }
 
   /**
-   * The free space that {@link clear} needs before it frees any: what the tables at the edges of the range have outside
-   * of it is written again. Call {@link flush} first. A volume that can't be read is left out.
+   * Returns the free space, in bytes, that {@link clear} needs before it frees anything. The tables
+   * at the edges of the range also contain records outside it, and those must be rewritten. Call
+   * {@link flush} first. Unreadable volumes are ignored.
    */
   async bytesToClear(range: SequenceRange): Promise<number> {
     let bytesMax = 0
@@ -491,15 +556,17 @@ export class ChunkLog {
   }
 
   /**
-   * The deletions must not share a table with appends, whose keys are far away. Such a table
-   * would overlap everything between them, and LevelDB would rewrite all of it. So the deletions
-   * get a memtable of their own. Appends wait meanwhile, for two flushes of almost nothing.
+   * Deletes a range of one volume and compacts it.
+   *
+   * The deletions must not share a table with appends, whose keys are far away. Such a table would
+   * overlap everything in between, and LevelDB would rewrite all of it. So the deletions get a
+   * memtable of their own, and appends are paused for the duration of two nearly empty flushes.
    */
   async #clearIn(volume: Volume, db: LevelDb, { from, to }: SequenceRange): Promise<void> {
     const keys = { gte: sequenceKey(from), lt: sequenceKey(to) }
     const isLast = volume === this.volumes.last
     if (isLast) {
-      // Flushes most of the memtable while appends can go on.
+      // Flush most of the memtable first, while appends can still continue.
       await this.flush()
       await this.#whilePaused(async () => {
         await this.#flush()
@@ -507,24 +574,26 @@ export class ChunkLog {
         await this.#flush()
       })
     } else await db.clear(keys)
-    // A compaction keeps the records that an earlier read can still see.
+    // Wait for running reads, because a compaction keeps any record that an earlier read can still
+    // see.
     await volume.readsSettled()
     this.#isCompacting = isLast
     try {
       await db.compactRange(keys.gte, keys.lt)
-      // LevelDB may have moved a table meanwhile, below the levels that the first call had chosen.
+      // Compact again, because LevelDB may have moved a table below the levels that the first call
+      // selected.
       await db.compactRange(keys.gte, keys.lt)
     } finally {
       this.#isCompacting = false
     }
     await volume.forgetTables()
-    // A compaction hides its errors, for example a full disk. The next write reveals them.
+    // A compaction swallows its errors, such as a full disk. The next write reports them.
     if (volume === this.volumes.last) return this.#exclusive(() => this.#writeMarker())
     await db.del(keys.gte)
     await db.compactRange(AFTER_ALL_CHUNKS, AFTER_ALL_CHUNKS)
   }
 
-  /** Runs `work` while nothing else writes or syncs. */
+  /** Runs `work` with all other writes and syncs paused. */
   async #whilePaused(work: () => Promise<void>): Promise<void> {
     this.#pauses++
     try {
@@ -547,7 +616,10 @@ export class ChunkLog {
   }
 }
 
-/** Size of a record by its key. For a damaged header, the largest possible size. */
+/**
+ * Returns the size of a record, in bytes, based on its key. If the header is corrupt, returns the
+ * largest possible size.
+ */
 function lengthOfKey(key: Uint8Array): number {
   if (key.length !== CHUNK_KEY_BYTES) return MARKER_BYTES
   return recordBytes(recordOfKey(key)?.at.sizeBytes ?? MAX_CHUNK_BYTES)

@@ -1,5 +1,5 @@
 /**
- * The interface of a chunk store. Both implementations (on disk, in memory) pass the same test
+ * Defines the chunk store interface. The on-disk and in-memory implementations pass the same test
  * suite.
  */
 import type { AbortOptions } from '../../base/index.js'
@@ -9,7 +9,10 @@ import type { Lease } from '../lease.js'
 export interface NewChunk {
   digest: Digest
   kind: ChunkKind
-  /** May be a view on a SharedArrayBuffer: it is copied before any CRC is computed. */
+  /**
+   * The chunk's data. It may be a view of a SharedArrayBuffer, because it is copied before any CRC
+   * is computed.
+   */
   bytes: Uint8Array
 }
 
@@ -18,8 +21,8 @@ export interface ChunkInfo {
   kind: ChunkKind
   sizeBytes: number
   /**
-   * Grows with each record: a chunk that was stored later, or moved by a reclaim, has a larger
-   * one.
+   * Position of the chunk's record in the log. A chunk that was stored later, or moved by a
+   * reclaim, has a higher sequence number.
    */
   sequence: number
 }
@@ -29,171 +32,219 @@ export interface StoredChunk {
   bytes: Uint8Array
 }
 
-/** A range of a chunk in bytes. It must not reach beyond the chunk's end. */
+/** A byte range within a chunk. It must not extend past the end of the chunk. */
 export interface PartOfChunk {
   offset: number
   length: number
 }
 
-/** A record that was found damaged. It is removed from the index before this is reported. */
+/**
+ * Describes a chunk whose record was found to be corrupt. The chunk is removed from the index
+ * before it is reported.
+ */
 export interface Damage extends ChunkInfo {
   reason: string
 }
 
 export interface StoreStats {
   chunks: number
-  /** Total size of the chunks, without headers. */
+  /** Total size of the chunks, in bytes, excluding record headers. */
   bytes: number
-  /** Size of the volumes and the index on disk. */
+  /** Disk space used by the volumes and the index, in bytes. */
   usedBytes: number
-  /** Free space of the file system, including the reserve. */
+  /** Free space on the file system, in bytes, including the reserve. */
   freeBytes: number
-  /** How much can still be stored: without the reserve, and within the capacity. */
+  /**
+   * Number of bytes that can still be stored without using the reserve or exceeding the capacity.
+   */
   leftBytes: number
-  /** The configured limit, or without one `usedBytes + freeBytes`. */
+  /** The configured capacity in bytes, or `usedBytes + freeBytes` if none is set. */
   capacityBytes: number
 }
 
 export interface ChunkPutOptions extends AbortOptions {
   /**
-   * Protects new chunks and chunks that were already stored from the collector, before the first
-   * lookup.
+   * A lease that protects the chunks from garbage collection, whether they are new or already
+   * stored. It takes effect before the first lookup.
    */
   lease?: Lease
-  /** True if a barrier follows at once. The store may then sync its disk with the same write. */
+  /**
+   * True if a barrier follows immediately, which lets the store sync the disk as part of this
+   * write.
+   */
   isLast?: boolean
-  /** True if the chunks are only cache. They are refused earlier than others, so that reads leave room for writes. */
+  /**
+   * True if the chunks are only being cached. Such chunks are rejected earlier as the disk fills,
+   * so that reads leave free space for writes.
+   */
   isCache?: boolean
-  /** True for the node's own work. On a full disk, it waits for garbage collection, but not for files that move to a vault. */
+  /**
+   * True for the node's own background work. On a full disk, such a put waits for garbage
+   * collection, but not for files to be offloaded to a vault.
+   */
   isBackground?: boolean | undefined
-  /** Longest wait for room on a full disk. Then the put fails with the reason MAKING_ROOM. @default while room is being made */
+  /**
+   * Maximum time to wait for free space on a full disk, after which the put fails with the reason
+   * MAKING_ROOM.
+   * @default as long as space is being freed
+   */
   waitMs?: number
 }
 
 export interface ReclaimOptions extends AbortOptions {
-  /** Once this much is gained, no ranges with many live records are copied. They may soon be garbage too. @default all */
+  /**
+   * Number of bytes to reclaim, after which ranges with many live records are skipped, because
+   * those records may soon become garbage too.
+   * @default unlimited
+   */
   enoughBytes?: number | undefined
 }
 
 export interface SkipOptions extends AbortOptions {
-  /** Called when one of several disks fails, so that the answer lacks its chunks. */
+  /**
+   * Called when one of several disks fails and is skipped, which means that its chunks are missing
+   * from the result.
+   */
   onSkippedDisk?(): void
 }
 
 export interface RecountOptions {
-  /** Called after each thousand chunks. It may wait, and throw to end the work. */
+  /** Called after every 1,000 chunks. It can delay the recount, or throw to cancel it. */
   pace(): Promise<void>
 }
 
 export interface ChunkCollectOptions extends SkipOptions {
   /**
-   * True if the bytes must leave the store's files, even if that gains little space. Each {@link ChunkStore.reclaim}
-   * tries that until it has succeeded, also after a restart.
+   * True if the bytes must be erased from the store's files, even if that frees little space. Every
+   * {@link ChunkStore.reclaim} retries the erasure until it succeeds, even after a restart.
    */
   erases?: boolean
   /**
-   * Final check of one chunk, called in the same turn in which the chunk is marked for deletion.
-   * If the chunk is put again after that turn, it is stored again.
+   * Makes the final check of whether a chunk may be deleted. It is called in the same event loop
+   * turn in which the chunk is marked for deletion. A put of the chunk after that turn stores it
+   * again.
    */
   isGarbage(chunk: ChunkInfo): boolean
 }
 
 export interface BarrierOptions extends AbortOptions {
   /**
-   * Group commit: the barrier may start this much later, so that more data can share it. Each barrier makes all writers
-   * wait for the disk. @default 0
+   * Maximum time to delay the barrier so that more data can share it (group commit). This helps
+   * because each barrier makes all writers wait for the disk.
+   * @default 0
    */
   maxDelayMs?: number
 }
 
-/** A content-addressed store of chunks and manifests, by their digests. It trusts the digests that it is given. */
+/**
+ * A content-addressed store for chunks and manifests, keyed by digest. It doesn't verify the
+ * digests that callers supply.
+ */
 export interface ChunkStore {
   /**
-   * Sequence of the next record: everything stored from now on has this sequence or a larger one.
+   * Sequence number of the next record. Everything stored from now on gets this number or a higher
+   * one.
    */
   readonly nextSequence: number
 
   /**
-   * Stores chunks. The bytes are copied when this resolves, so buffers may be reused. The results
-   * are in the order of the chunks; `stored` is false for a chunk that was stored already. If the
-   * record of such a chunk is missing or damaged, the chunk is stored again. Chunks are visible
-   * at once, but durable only after {@link ChunkStore.barrier}.
+   * Stores chunks. They are readable immediately, but durable only after
+   * {@link ChunkStore.barrier}. The buffers may be reused once the call resolves.
    *
-   * @throws RESOURCE_EXHAUSTED on a full disk; UNAVAILABLE after an I/O error until the store has
-   * reopened itself; INVALID_ARGUMENT for a chunk larger than 4 MiB.
+   * The results are in the same order as the chunks. `stored` is false for a chunk that was already
+   * stored, unless its record is missing or corrupt, in which case it is stored again.
+   *
+   * @throws RESOURCE_EXHAUSTED if the disk is full; UNAVAILABLE after an I/O error, until the store
+   *   has reopened itself; INVALID_ARGUMENT for a chunk larger than 4 MiB
    */
   put(chunks: readonly NewChunk[], options?: ChunkPutOptions): Promise<{ stored: boolean }[]>
 
   /**
-   * Resolves when every chunk put before this call survives a power loss. Concurrent callers
-   * share one barrier. Rejects when any write since the last barrier failed: then none of these
+   * Resolves once every chunk that was put before this call is durable. Concurrent callers share
+   * one barrier. Rejects if any write since the last barrier failed, in which case none of those
    * chunks is guaranteed to be durable.
    */
   barrier(options?: BarrierOptions): Promise<void>
 
-  /** Looks only into the index. With a lease, found chunks are protected before this resolves. */
+  /**
+   * Checks whether each chunk is stored, using only the index. If a lease is given, it protects the
+   * chunks that were found before the call resolves.
+   */
   has(digests: readonly Digest[], options?: ChunkPutOptions): Promise<boolean[]>
 
-  /** Looks only into the index. One result for each digest: undefined if the chunk is not stored. */
+  /**
+   * Returns the metadata of each chunk, or undefined for a chunk that is not stored. Reads only the
+   * index.
+   */
   info(digests: readonly Digest[], options?: SkipOptions): Promise<(ChunkInfo | undefined)[]>
 
   /**
-   * Returns `undefined` when the chunk is not stored. The bytes have passed their CRC check, and the caller may change
-   * them.
+   * Reads a chunk and verifies its CRC. Returns `undefined` if the chunk is not stored. The caller
+   * may modify the returned bytes.
    *
-   * @throws DATA_LOSS for a record that is damaged or can't be read. It is then quarantined: it counts as absent, but
-   * stays on the disk until the chunk is stored again or collected. A later call that reads it correctly stores it
-   * again
+   * @throws DATA_LOSS if the record is corrupt or unreadable. The chunk is then quarantined: it
+   *   counts as absent, but stays on disk until it is stored again or garbage collected. If a later
+   *   call reads it successfully, it is stored again
    */
   get(digest: Digest, options?: AbortOptions): Promise<StoredChunk | undefined>
 
   /**
-   * Returns a part of a stored chunk, which has passed its CRC check. Costs less than {@link get},
-   * but isn't always possible, for example while the chunk is still being written: then it returns
-   * `undefined`.
+   * Reads a byte range of a chunk and verifies its CRC. This is cheaper than {@link get}, but
+   * returns `undefined` if a partial read is not possible, for example while the chunk is still
+   * being written.
    */
   getPart(digest: Digest, range: PartOfChunk): Promise<Uint8Array | undefined>
 
-  /** Lists the index in digest order, starting after the digest `after`. */
+  /** Lists the indexed chunks in digest order, starting after the digest `after`. */
   list(options?: AbortOptions & { after?: Digest }): AsyncIterable<ChunkInfo>
 
   /**
-   * Lists the chunks whose sequence is at least `from` and below `to`, in any order. Includes all that were put before
-   * the call. A chunk that is on two disks may come twice.
+   * Lists the chunks with a sequence number in the range [`from`, `to`), in no particular order.
+   * The result includes every chunk that was put before the call. A chunk that is on two disks may
+   * be listed twice.
    */
   listStored(options: SkipOptions & { from: number; to: number }): AsyncIterable<ChunkInfo>
 
-  /** Lists chunks that were found damaged and have not been stored again since. */
+  /** Lists the chunks that were found to be corrupt and have not been stored again since. */
   damaged(options?: AbortOptions): AsyncIterable<Damage>
 
   /**
-   * Removes a chunk whose bytes do not match its digest from the index, so that the next put
-   * stores it again.
+   * Quarantines a chunk whose bytes don't match its digest. This removes it from the index, so that
+   * the next put stores it again.
    */
   quarantine(digest: Digest, reason: string, options?: AbortOptions): Promise<void>
 
-  /** Deletes the candidates for which `isGarbage` returns true. Never blocks puts and gets. */
+  /** Deletes the candidates for which `isGarbage` returns true. Never blocks puts or gets. */
   collect(
     candidates: AsyncIterable<Digest>,
     options: ChunkCollectOptions,
   ): Promise<{ chunks: number; bytes: number }>
 
-  /** Gives the space of freed chunks back to the disk. Leaves out damaged volumes, and what it has no room to copy. */
+  /**
+   * Returns the space of deleted chunks to the file system. Skips corrupt volumes, and ranges whose
+   * live records can't be copied for lack of free space.
+   */
   reclaim(options?: ReclaimOptions): Promise<{ reclaimedBytes: number }>
 
-  /** Reads counters, so it costs the same at any size. */
+  /**
+   * Returns the chunk count and space usage. It reads counters, so its cost doesn't depend on the
+   * size of the store.
+   */
   stats(options?: AbortOptions): Promise<StoreStats>
 
   /**
-   * Reads the whole index, and corrects the counters behind {@link stats} and {@link reclaim}. Brings back entries that
-   * a damaged table has hidden or changed.
+   * Scans the whole index and corrects the counters that {@link stats} and {@link reclaim} rely on.
+   * Also restores entries that a corrupt table has hidden or altered.
    *
-   * @returns whether one was wrong
+   * @returns whether any counter or entry was wrong
    */
   recount(options: RecountOptions): Promise<boolean>
 }
 
-/** Whether less than 1 GiB, or a tenth of a small disk, can still be stored. */
+/**
+ * Checks whether the remaining space is below 1 GiB or a tenth of the capacity, whichever is
+ * smaller.
+ */
 export function isAlmostFull({ leftBytes, capacityBytes }: StoreStats): boolean {
   return leftBytes < Math.min(1024 ** 3, capacityBytes / 10)
 }

@@ -1,6 +1,25 @@
 /**
- * Opens a disk's log and index: after a clean stop, after a crash, without an index, on a full
- * disk, or on a read-only one. Opens them again after an I/O error.
+ * Manages the life cycle of a disk's chunk log and index: opening, crash recovery, and reopening
+ * after an I/O error.
+ *
+ * The log is the source of truth, and every open reconciles the index with it:
+ *
+ * - Records written after the last checkpoint are added to the index again.
+ * - A corrupt index is salvaged if its tables are intact. Otherwise it is rebuilt from the log, as
+ *   is a missing index. A rebuild saves a checkpoint after each volume, so it resumes after a
+ *   restart.
+ * - Entries whose records are gone, because a volume was repaired or is older than the index, are
+ *   quarantined so that they don't count as stored.
+ * - An interrupted reclaim is finished in the background.
+ *
+ * Opening LevelDB writes to the disk. On a full disk, the ballast file is shrunk to free up space
+ * first. A read-only disk is opened through a scratch copy that links to its tables, and rejects
+ * writes.
+ *
+ * After a failed write, LevelDB may acknowledge later writes and then lose them. Writes are
+ * therefore rejected until both databases have been reopened, while reads continue. Reopening is
+ * attempted on demand, at most once a second, and only if `disk.json` shows that the same disk is
+ * still mounted.
  */
 import { randomUUID } from 'node:crypto'
 import { mkdir, rm, stat } from 'node:fs/promises'
@@ -30,17 +49,20 @@ import { isReadOnly, linkDisk, ReadOnlyError } from './read-only.js'
 import type { RepairedRange, VolumeSizes } from './volumes.js'
 
 /**
- * Shortest time between two attempts to reopen. An attempt is made only when a caller needs the
- * store.
+ * Minimum interval between attempts to reopen the databases. An attempt is made only when a caller
+ * needs the store.
  */
 const REOPEN_EVERY_MS = 1000
 
 export interface DatabasesComponents {
   log: Log
   space: DiskSpace
-  /** Called after the databases are open again, before they are used. */
+  /** Called after the databases have been reopened and before they are used. */
   reopened(): Promise<void>
-  /** Called when a corrupt volume was repaired, and the chunks that this has cost are in quarantine. */
+  /**
+   * Called after a corrupt volume has been repaired and the chunks that it lost have been
+   * quarantined.
+   */
   onRepaired(cause: DpsError, lostChunks: number): void
 }
 
@@ -52,27 +74,36 @@ export interface DatabasesInit {
   scratch: string | undefined
 }
 
+/**
+ * Owns the chunk log and the index of one disk. It opens and recovers them, and reopens them after
+ * a failure.
+ */
 export class Databases {
   readonly #components: DatabasesComponents
   readonly #path: string
   readonly #init: DatabasesInit
   #log: ChunkLog
   #index: ChunkIndex
-  /** Set while the disk is read-only: the folder where the databases were opened instead. */
+  /**
+   * The scratch folder in which the databases were opened because the disk is read-only. Undefined
+   * otherwise.
+   */
   #copy: string | undefined
   #opened = false
   #closed = false
   #checkpoint = 0
   #diskBytes = Number.POSITIVE_INFINITY
   #failure: unknown
-  /** The id in `disk.json`. */
+  /** The disk id that was read from `disk.json` when the store was opened. */
   #marker: string | undefined
   #reopening: Promise<void> | undefined
   #lastAttemptMs = Number.NEGATIVE_INFINITY
-  /** Part of each checkpoint until it is cleared. */
+  /**
+   * The range that is being cleared. It is saved with every checkpoint until clearing has finished.
+   */
   #clearingRange: SequenceRange | undefined
   #clearing: Promise<void> = Promise.resolve()
-  /** The repairs of volumes whose changed ranges were not yet compared with the index. */
+  /** Volume repairs whose changed ranges have not been reconciled with the index yet. */
   readonly #repaired: { cause: DpsError; ranges: RepairedRange[] }[] = []
   readonly #comparing = new SerialQueue()
   #losses = 0
@@ -107,33 +138,45 @@ export class Databases {
     return new ChunkIndex(this.#indexPath, {
       bufferBytes: memoryFor('indexWrites', this.#diskBytes),
       verifiesAll: this.#init.repair,
-      // Opening the store again rebuilds the index.
+      // Reporting a failure reopens the store, which rebuilds the index.
       onDamage: (error) => this.#opened && this.reportFailure(error),
     })
   }
 
+  /** The current chunk log. Don't keep a reference to it, because reopening replaces it. */
   get log(): ChunkLog {
     return this.#log
   }
 
+  /** The current index. Don't keep a reference to it, because reopening replaces it. */
   get index(): ChunkIndex {
     return this.#index
   }
 
+  /** The sequence number that the next record will get. */
   get nextSequence(): number {
     return this.#log.nextSequence
   }
 
-  /** Grows whenever records may have been lost, so that the node must check which files are still complete. */
+  /**
+   * A counter that increases whenever records may have been lost. An increase tells the node to
+   * check which files are still complete.
+   */
   get losses(): number {
     return this.#losses + this.#log.volumes.damaged.length
   }
 
-  /** True if {@link writable} would resolve at once. */
+  /**
+   * Whether the databases are open and have not failed, so that {@link writable} would resolve
+   * immediately.
+   */
   get isHealthy(): boolean {
     return this.#opened && this.#failure === undefined
   }
 
+  /**
+   * Opens the log and the index, creating them on a new disk, and recovers from any earlier crash.
+   */
   async open(): Promise<void> {
     await this.#checkMarker()
     await makePrivate(this.#path)
@@ -142,8 +185,8 @@ export class Databases {
     this.#diskBytes = await diskBytesOf(this.#path)
     this.#renew()
     if (scratch !== undefined && (await isReadOnly(this.#path))) return this.#openCopy(scratch)
-    // Recovery writes to the disk. When the disk is full, deleting the ballast file makes space
-    // for that.
+    // Recovery writes to the disk, so on a full disk, shrink the ballast file to free up space for
+    // it.
     const { space } = this.#components
     await space.makeRoom(BALLAST_BYTES)
     try {
@@ -156,7 +199,10 @@ export class Databases {
     this.#opened = true
   }
 
-  /** Opening LevelDB writes, so the databases are opened in a copy with links to their tables. */
+  /**
+   * Opens a read-only disk. Because opening LevelDB writes, the databases are opened in a scratch
+   * copy that links to their tables.
+   */
   async #openCopy(scratch: string): Promise<void> {
     await linkDisk(this.#path, scratch)
     this.#copy = scratch
@@ -172,7 +218,12 @@ export class Databases {
     if (scratch !== undefined) await rm(scratch, { recursive: true, force: true })
   }
 
-  /** @throws UNAVAILABLE if only a copy is open: records that a reclaim moves there would be lost */
+  /**
+   * Checks that chunks may be deleted and space reclaimed.
+   *
+   * @throws UNAVAILABLE if only a scratch copy is open, because records that a reclaim moved there
+   *   would be lost
+   */
   checkFreeing(): void {
     if (this.#copy !== undefined) throw new ReadOnlyError(this.#path)
   }
@@ -182,18 +233,27 @@ export class Databases {
     this.#index = this.#newIndex()
   }
 
-  /** The folders of the databases that write log files. */
+  /**
+   * The folders of the databases that currently write LevelDB log files: the last volume and the
+   * index.
+   */
   get writtenPaths(): string[] {
     return [this.#log.volumes.lastPath, this.#indexPath]
   }
 
-  /** Resolves when the store can be written; rejects with the reason when it can't. */
+  /**
+   * Resolves if the store is writable, and otherwise rejects with the reason. It first waits for
+   * any reopen in progress.
+   */
   async writable(): Promise<void> {
     await this.readable()
     if (this.#failure !== undefined) throw this.#unavailable()
   }
 
-  /** Like {@link writable}, but also resolves after a failed write, as long as reading works. */
+  /**
+   * Resolves if the store is readable. Unlike {@link writable}, it also resolves after a failed
+   * write, as long as the databases are still open.
+   */
   async readable(): Promise<void> {
     if (this.#failure !== undefined) this.#reopenSoon()
     if (this.#reopening !== undefined) await this.#reopening
@@ -203,9 +263,9 @@ export class Databases {
   }
 
   /**
-   * Call it after a failed write. The open LevelDB handle must not be used for writing any more,
-   * because it can accept synced writes and lose them. The databases are closed and opened again
-   * when the disk has space.
+   * Marks the store as failed after a write error. The open LevelDB handle must not be written to
+   * again, because it can acknowledge synced writes and then lose them. The databases are reopened
+   * once the disk has free space.
    */
   reportFailure(error?: unknown): void {
     const cause = error ?? this.#log.failure
@@ -214,7 +274,10 @@ export class Databases {
     this.#components.log.error({ err: cause }, 'the disk failed: the store closes and opens again')
   }
 
-  /** Returns why nothing can be written at the moment. Also triggers an attempt to reopen. */
+  /**
+   * Returns the error that currently prevents writes, if any. Calling it also triggers an attempt
+   * to reopen the databases.
+   */
   problem(): DpsError | undefined {
     if (this.#failure !== undefined && !this.#closed) this.#reopenSoon()
     return this.#failure === undefined ? undefined : this.#unavailable()
@@ -245,13 +308,15 @@ export class Databases {
 
   async #reopen(): Promise<void> {
     const { space, log } = this.#components
-    // Opening would create new databases, on whatever disk this folder is on now.
+    // If the disk is gone, opening would create new databases on whatever disk the folder is on
+    // now.
     if ((await diskIdOf(this.#path)) !== this.#marker) {
       throw new DpsError('UNAVAILABLE', `the disk of ${this.#path} is missing`)
     }
-    // It can be read for as long as its databases stay open.
+    // Don't close the databases of a read-only disk, because it stays readable only while they are
+    // open.
     if (await isReadOnly(this.#path)) throw new ReadOnlyError(this.#path)
-    // Recovery writes to the disk, so without free space it would only fail again.
+    // Recovery writes to the disk, so it would fail again without free space.
     if (!(await space.makeRoomToReopen(this.writtenPaths))) return
     const { nextSequence } = this.#log
     this.#opened = false
@@ -277,7 +342,7 @@ export class Databases {
       await this.#recover(state)
       await this.checkRepairs()
       if (isLogOlder) {
-        // Otherwise the next start would read the whole index again.
+        // Save the result, or the next startup would scan the whole index again.
         await this.checkpoint(this.#checkpoint)
         await this.#index.lowerNewest(Math.max(0, end - 1))
       }
@@ -289,7 +354,10 @@ export class Databases {
     }
   }
 
-  /** Rebuilds an index that is corrupt or missing. A corrupt one is kept under another name. */
+  /**
+   * Opens the index. A corrupt index is moved aside and then salvaged or replaced with an empty
+   * one, which recovery fills from the log.
+   */
   async #openIndex(): Promise<IndexState | undefined> {
     const flag = `${this.#indexPath}${REBUILD_SUFFIX}`
     await finishReplacing(this.#indexPath, this.#salvagedPath)
@@ -311,8 +379,9 @@ export class Databases {
   }
 
   /**
-   * Rebuilding the index reads all volumes. That is not necessary while its tables are intact, for example after a power
-   * cut has left a hole in its log: an older state of the index catches up from its checkpoint.
+   * Salvages a corrupt index if its tables are intact, for example after a power failure left a
+   * hole in its log, and moves it aside otherwise. A salvaged index is an older state that catches
+   * up from its checkpoint, whereas a full rebuild has to read all volumes.
    */
   async #salvageIndex(): Promise<void> {
     const [path, salvaged] = [this.#indexPath, this.#salvagedPath]
@@ -330,8 +399,9 @@ export class Databases {
   }
 
   /**
-   * Whether the index may list chunks behind the end of the log. It does if the last volume is older than the index, for
-   * example in a backup that was made while the node ran.
+   * Checks whether the index may have entries past the end of the log. This happens if the last
+   * volume is older than the index, for example in a backup that was taken while the node was
+   * running.
    *
    * @param clearing the range in which an interrupted reclaim may have deleted the last records
    */
@@ -342,8 +412,8 @@ export class Databases {
   }
 
   /**
-   * Brings the index up to date after repairs of volumes: quarantines the chunks whose records are lost, so that they don't
-   * count as stored, and adds those that are back.
+   * Reconciles the index with repaired volumes. Chunks whose records were lost are quarantined, so
+   * that they don't count as stored, and recovered records are indexed again.
    */
   checkRepairs(): Promise<void> {
     return this.#comparing.run(async () => {
@@ -370,7 +440,10 @@ export class Databases {
     })
   }
 
-  /** Quarantines the chunks behind the end of the log, so that they don't count as stored. */
+  /**
+   * Quarantines the chunks whose entries point past the end of the log, so that they don't count as
+   * stored.
+   */
   async #quarantineFrom(end: number): Promise<void> {
     const reason = `its record is missing: ${this.#log.volumes.lastPath} is older than the index`
     this.#losses++
@@ -379,14 +452,14 @@ export class Databases {
         if (at.sequence >= end) await this.#index.quarantine(digest, at, reason)
       }
     }
-    // No reclaim clears the range of a quarantined record, so new records must begin behind it.
+    // A reclaim never clears the range of a quarantined record, so new records must start after it.
     const last = this.#index.quarantinedRecords().at(-1)
     if (last !== undefined) this.#log.skipTo(last.sequence + recordBytes(last.sizeBytes))
   }
 
   /**
-   * Adds records that were written after the last checkpoint. A crash leaves some without an index entry, and so does
-   * an index from a backup.
+   * Indexes the records that were written after the last checkpoint. Their entries can be missing
+   * after a crash, or if the index was restored from a backup.
    */
   async #recover(state: IndexState | undefined): Promise<void> {
     this.#checkpoint = state?.checkpoint ?? 0
@@ -394,7 +467,8 @@ export class Databases {
     this.#clearingRange = clearing
     let found = await this.#recoverVolumes(state)
     const { volumes } = this.#log
-    // Rebuilding the index of a large disk takes hours, so it continues after a restart.
+    // Rebuilding the index of a large disk takes hours, so checkpoint after each volume to allow
+    // resuming after a restart.
     for (const { from, to } of volumes.within({ from: this.#checkpoint, to: volumes.last.first })) {
       found += await this.#indexRecords({ from, to })
       await this.checkpoint(to)
@@ -412,24 +486,26 @@ export class Databases {
   }
 
   /**
-   * Indexes the volumes that were damaged and are not any more, because their records may have been left out. So are
-   * those of a volume that the index doesn't know, for example one that was given up and has been put back.
+   * Indexes volumes whose records may be missing from the index: volumes that were corrupt and have
+   * recovered, and volumes that the index doesn't know about, such as one that was abandoned and
+   * later put back.
    *
-   * @returns the number of records
+   * @returns the number of records that were found
    */
   async #recoverVolumes(state: IndexState | undefined): Promise<number> {
     const { volumes } = this.#log
     if (this.#init.repair) await volumes.check()
     const damaged = [...new Set([...(state?.volumes.damaged ?? []), ...volumes.notes.damaged])]
     const known = new Set(state?.volumes.sizes.map(([first]) => first))
-    // Saved first, so that they are indexed also if the process ends after the repair.
+    // Save the list first, so that these volumes are still indexed if the process exits after the
+    // repair.
     if (this.#init.repair && state !== undefined) {
       await this.#index.save({ ...state, volumes: { ...state.volumes, damaged } })
     }
     let found = 0
     for (const { volume, ...range } of volumes.within({ from: 0, to: this.nextSequence })) {
       const wasDamaged = damaged.includes(volume.first)
-      // The caller indexes all that follows the checkpoint.
+      // The caller indexes everything after the checkpoint.
       if (!wasDamaged && (known.has(volume.first) || volume.first >= this.#checkpoint)) continue
       if (this.#init.repair && !(await exists(volume.path))) {
         this.#components.log.warn({ path: volume.path }, 'giving up a missing volume')
@@ -454,13 +530,16 @@ export class Databases {
     return found
   }
 
-  /** Returns a filter that leaves out the records of an unfinished {@link clear}. They must not be indexed again. */
+  /**
+   * Returns a filter that excludes the records of an unfinished {@link clear}, because they must
+   * not be indexed again.
+   */
   keptRecords(): (record: IndexEntry) => boolean {
     const { from = 0, to = 0 } = this.#clearingRange ?? {}
     return ({ at }) => at.sequence < from || at.sequence >= to
   }
 
-  /** Removes the entries of a volume that is given up, so that its chunks don't count as stored. */
+  /** Removes the index entries of an abandoned volume, so that its chunks don't count as stored. */
   async #forgetRecords({ from, to }: SequenceRange): Promise<void> {
     for await (const entries of this.#index.list()) {
       await this.#index.remove(entries.filter(({ at }) => at.sequence >= from && at.sequence < to))
@@ -475,8 +554,8 @@ export class Databases {
   }
 
   /**
-   * Finishes a reclaim that was interrupted after it had moved all live records: only the
-   * deletion is left.
+   * Finishes an interrupted reclaim in the background. The reclaim has already moved all live
+   * records, so only the deletion remains.
    */
   #finishClearing(range: SequenceRange): void {
     const log = this.#log
@@ -489,13 +568,19 @@ export class Databases {
     })
   }
 
-  /** Saves that every record below `checkpoint` is durable in the log and in the index. */
+  /**
+   * Saves a checkpoint, which records that every record below the sequence number `checkpoint` is
+   * durable in both the log and the index.
+   */
   async checkpoint(checkpoint: number): Promise<void> {
     this.#checkpoint = checkpoint
     await this.#index.checkpoint(this.#state(checkpoint))
   }
 
-  /** Deletes a range without live records, after a {@link checkpoint}. If that is interrupted, the next start finishes it. */
+  /**
+   * Saves a {@link checkpoint}, then deletes a range that has no live records. If the deletion is
+   * interrupted, the next startup finishes it.
+   */
   async clear(range: SequenceRange, checkpoint: number, options: AbortOptions): Promise<void> {
     await this.#clearing
     this.#clearingRange = range
@@ -504,6 +589,10 @@ export class Databases {
     this.#clearingRange = undefined
   }
 
+  /**
+   * Waits for background work and closes both databases. Saves a final checkpoint first, unless a
+   * write has failed.
+   */
   async close({ checkpoint }: { checkpoint: number }): Promise<void> {
     this.#closed = true
     await this.#reopening
@@ -521,7 +610,10 @@ export class Databases {
     }
   }
 
-  /** Checks and repairs `disk.json`, which marks a directory as a disk of dps-node, or creates it for a new disk. */
+  /**
+   * Verifies and repairs `disk.json`, the marker that identifies a folder as a dps-node disk.
+   * Creates the marker if the disk is new.
+   */
   async #checkMarker(): Promise<void> {
     await mkdir(this.#path, { recursive: true, mode: 0o700 })
     await checkDiskFormat(this.#path)

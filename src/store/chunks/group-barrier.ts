@@ -1,28 +1,35 @@
 /**
- * Lets concurrent callers share one barrier, so that many small files don't each wait for a disk
- * sync.
+ * Implements group commit: concurrent callers share one barrier, so that many small files don't
+ * each wait for their own disk sync.
  */
 import { Batcher } from '../../base/index.js'
 
-/** Longest time that a barrier is delayed so that callers which are still writing can join it. */
+/** Maximum time to delay a barrier so that callers that are still writing can join it. */
 const GATHER_MS = 20
 /**
- * With this many unsynced bytes the barrier starts at once, because a larger one would take too
- * long.
+ * Number of unsynced bytes at which a barrier starts immediately, because a larger sync would take
+ * too long.
  */
 const GATHER_BYTES = 64 * 1024 * 1024
 
 export interface GroupBarrierInit {
-  /** Makes everything put before it durable. */
+  /** Runs one barrier, which makes all earlier puts durable. */
   run(): Promise<void>
-  /** True when nothing is being written, so that waiting for more callers is useless. */
+  /**
+   * Returns true if no writes are in progress, so that there is no point in waiting for more
+   * callers.
+   */
   idle(): boolean
-  /** Number of bytes that are written and not yet durable. */
+  /** Returns the number of bytes that are written but not yet durable. */
   waitingBytes(): number
 }
 
+/** Batches concurrent barrier requests into a single disk sync. */
 export class GroupBarrier {
-  /** The items say when their caller came, and until when it may wait. Later callers get the next barrier. */
+  /**
+   * Batches the waiting callers. Each item records when its caller arrived and how long it is
+   * willing to wait. Callers that arrive after a barrier has started get the next one.
+   */
   readonly #batcher: Batcher<{ sinceMs: number; untilMs: number }, undefined>
 
   constructor({ run, idle, waitingBytes }: GroupBarrierInit) {
@@ -37,13 +44,20 @@ export class GroupBarrier {
     })
   }
 
-  /** @param maxDelayMs how long the caller likes to wait for more data that can share the barrier */
+  /**
+   * Requests a barrier and resolves once it has completed.
+   *
+   * @param maxDelayMs how long the caller is willing to wait for more data to share the barrier
+   */
   wait(maxDelayMs = 0): Promise<void> {
     const sinceMs = performance.now()
     return this.#batcher.add({ sinceMs, untilMs: sinceMs + maxDelayMs })
   }
 
-  /** Call it when writes have finished or the amount of unsynced data has grown. */
+  /**
+   * Starts the pending barrier if it is due. Call it when writes have finished or the amount of
+   * unsynced data has grown.
+   */
   startIfReady(): void {
     this.#batcher.wake()
   }

@@ -1,12 +1,20 @@
 /**
- * Stores one disk's chunks in LevelDB: a log of records with growing keys (the volumes in `chunks/`), an index
- * that can be rebuilt from the log (`index/`), and a list in memory of chunks that are not
- * durable yet.
+ * Stores the chunks of one disk in LevelDB. The store has three parts: an append-only log of
+ * records (the volumes in `chunks/`), an index that can be rebuilt from the log (`index/`), and an
+ * in-memory list of recent chunks that are not indexed yet.
  *
- * All code here keeps this order: a record is written, a barrier makes it durable, then it is
- * indexed. When a chunk is deleted, the removal of its index entry is durable before its record
- * is cleared. So the index never lists a missing record, no matter when the process is
- * interrupted.
+ * All code here preserves one ordering: a record is written, then a barrier makes it durable, and
+ * only then is it indexed. Deletion is the reverse: the removal of the index entry is durable
+ * before the record is cleared. As a result, the index never points to a missing record, no matter
+ * when the process is interrupted. Until a chunk is indexed, lookups find it in the recent list.
+ *
+ * Freeing space takes two steps. `collect` removes index entries, and `reclaim` later copies the
+ * live records out of sparse regions and clears those regions. Neither step locks out puts or gets.
+ * To avoid a race with the collector, a put adds its digests to its lease before the first lookup,
+ * and treats a chunk that is already marked for deletion as absent.
+ *
+ * A record that fails its CRC check is quarantined instead of deleted. It counts as absent, so that
+ * the chunk is stored again, but it stays on disk in case the read error was transient.
  */
 import {
   type AbortOptions,
@@ -59,54 +67,91 @@ export interface LevelChunkStoreComponents {
   log?: Log
   clock?: Clock
   metrics?: Metrics
-  /** Called for every record found damaged. Without it, the damage is written to the log. */
+  /**
+   * Called for every corrupt record that is found. If omitted, the corruption is logged instead.
+   */
   onDamage?(damage: Damage): void
-  /** Gets all reads and writes, to notice when the disk hangs. */
+  /** Tracks all reads and writes to detect a hung disk. */
   stalls?: StallWatch
 }
 
 export interface LevelChunkStoreInit {
-  /** The disk's directory: `disk.json`, `chunks/`, `index/`, `ballast`. */
+  /** The disk's folder, which contains `disk.json`, `chunks/`, `index/` and `ballast`. */
   path: string
-  /** Free space on the disk that puts don't use. @default by the size of the disk */
+  /**
+   * Free disk space, in bytes, that puts must leave unused.
+   * @default derived from the size of the disk
+   */
   reserveBytes?: number | undefined
-  /** Largest total size of the chunks; 0: limited only by the disk. @default 0 */
+  /**
+   * Maximum total size of the chunks, in bytes. 0 means that only the disk size limits it.
+   * @default 0
+   */
   capacityBytes?: number
-  /** Largest size of a file that is deleted when opening needs space; 0: none. @default 96 MiB */
+  /**
+   * Maximum size, in bytes, of the ballast file, which is deleted when opening the store needs
+   * space. 0 disables it.
+   * @default 96 MiB
+   */
   ballastBytes?: number
   /**
-   * When a chunk is put again, its record is read to check that it is intact, and stored again if it isn't. Records
-   * that this process wrote less than `trustMs` ago are not checked. @default 1 hour
+   * How long a record written by this process is assumed to be intact. When an older chunk is put
+   * again, its record is read and verified, and the chunk is stored again if the record is corrupt.
+   * @default 1 hour
    */
   trustMs?: number
-  /** At the start, verifies the whole index, opens every volume, and gives up missing ones. @default false */
+  /**
+   * Runs a repair at startup, which verifies the whole index, opens every volume, and abandons
+   * missing volumes.
+   * @default false
+   */
   repair?: boolean
   /**
-   * True for the disk of the data directory. The node waits for that disk anyway, so small reads from it may block the
-   * event loop. @default false
+   * True for the disk inside the data directory. The node depends on that disk anyway, so small
+   * reads from it are allowed to block the event loop.
+   * @default false
    */
   isOwn?: boolean
-  /** Shared by all disks of a node. @default one of its own */
+  /**
+   * The sequence counter that all disks of a node share.
+   * @default a counter private to this store
+   */
   sequence?: SharedSequence
-  /** A folder on another disk, which the store may replace. With it, a read-only disk is opened for reading. */
+  /**
+   * A scratch folder on another disk, which the store may overwrite. It is required to open a
+   * read-only disk.
+   */
   scratch?: string
-  /** Smaller volumes and tables give a small store the counts of a large one. @default 32 GiB; by the memory budget and the disk */
+  /**
+   * Overrides the volume and table sizes. Smaller sizes give a small store as many volumes and
+   * tables as a large one.
+   * @default 32 GiB volumes, with tables sized by the memory budget and the disk
+   */
   layout?: Partial<VolumeSizes> | undefined
 }
 
 const TRUST_MS = 3600 * 1000
-/** With this much data waiting for a barrier, the store makes one, which frees that memory. */
+/**
+ * Amount of written but unsynced data, in bytes, at which the store starts a barrier on its own to
+ * free memory.
+ */
 const UNINDEXED_BYTES_MAX = 256 * 1024 * 1024
 const UNINDEXED_CHUNKS_MAX = 8192
-/** Durable chunks wait for others before they are indexed: for this time, or until they are so many. */
+/**
+ * Maximum time that durable chunks wait to be indexed in a batch. They are indexed sooner once
+ * there are `INDEXED_TOGETHER` of them.
+ */
 const INDEX_AFTER_MS = 250
 const INDEXED_TOGETHER = 512
-/** Chunks between two checkpoints. It bounds the number of keys that are read after a crash. */
+/**
+ * Number of chunks indexed between checkpoints. It limits the number of keys that must be read
+ * after a crash.
+ */
 const CHECKPOINT_CHUNKS = 8192
-/** Number of candidates that are looked up, checked and freed together. */
+/** Number of garbage candidates that are looked up, checked and freed in one batch. */
 const COLLECT_BATCH = 256
 
-/** The chunks of one disk, in LevelDB databases. See docs/internals/formats.md#chunk-records. */
+/** A chunk store for one disk, backed by LevelDB. See docs/internals/formats.md#chunk-records. */
 export class LevelChunkStore implements ChunkStore, Part {
   readonly serviceId = 'store'
   readonly #init: LevelChunkStoreInit
@@ -121,19 +166,19 @@ export class LevelChunkStore implements ChunkStore, Part {
   readonly #reads: RecordReader
   readonly #ownWrites: OwnWrites
   readonly #recent = new RecentChunks()
-  /** Writes to the index, one after another. Each one follows a barrier. */
+  /** Serialises writes to the index. Each write follows a barrier. */
   readonly #indexing = new SerialQueue()
-  /** Recent chunks that a barrier has covered. */
+  /** Recent chunks that a barrier has made durable and that are waiting to be indexed. */
   #durable: RecentChunk[] = []
   #indexTimer: NodeJS.Timeout | undefined
   #sinceCheckpoint = 0
-  /** Chunks marked for deletion whose index entries are not removed yet. */
+  /** Chunks that are marked for deletion but whose index entries have not been removed yet. */
   readonly #deleting = new Set<string>()
   readonly #puts = new Set<Promise<unknown>>()
   /** Runs collections and reclaims one at a time. */
   readonly #freeing = new SerialQueue()
   readonly #lost = new LostChunks()
-  /** Why the last reclaim has not done all its work. */
+  /** The reason why the last reclaim could not finish all its work, if any. */
   #reclaimProblem: DpsError | undefined
 
   constructor(components: LevelChunkStoreComponents, init: LevelChunkStoreInit) {
@@ -155,7 +200,7 @@ export class LevelChunkStore implements ChunkStore, Part {
         log: this.#log,
         space: this.#space,
         onRepaired: (err, lostChunks) => {
-          // Such a caller reports the damaged chunks itself.
+          // If there is an `onDamage` handler, it reports the lost chunks instead.
           if (lostChunks > 0 && this.#onDamage !== undefined) return
           this.#log.warn({ err, lostChunks }, 'repaired a corrupt volume; check this disk')
         },
@@ -185,14 +230,18 @@ export class LevelChunkStore implements ChunkStore, Part {
     if (components.metrics !== undefined) storeMetrics(components.metrics, this)
   }
 
-  /** Returns why nothing can be stored, or `undefined` when the store works. */
+  /**
+   * Returns the error that currently prevents storing chunks, or `undefined` if the store is
+   * healthy.
+   */
   problem(): DpsError | undefined {
     return this.#stalls.problem() ?? this.#databases.problem() ?? this.#lost.problem()
   }
 
   /**
-   * The volumes that were found damaged. Their chunks count as absent, so that they are stored again, but
-   * {@link get} still tries to read them. Nothing in them is deleted.
+   * Returns an error for each volume that was found to be corrupt. The chunks in such a volume
+   * count as absent so that they are stored again, but {@link get} still tries to read them.
+   * Nothing in these volumes is deleted.
    */
   damagedVolumes(): DpsError[] {
     return this.#databases.log.volumes.damaged.map(
@@ -200,22 +249,30 @@ export class LevelChunkStore implements ChunkStore, Part {
     )
   }
 
-  /** True if the disk takes no chunks, because its size is not known and it has no capacity. */
+  /**
+   * True if the disk rejects new chunks because its size is unknown and no capacity is configured.
+   */
   get isUnmeasured(): boolean {
     return this.#space.isUnmeasured
   }
 
-  /** See {@link Databases.losses}. */
+  /** A counter that increases whenever records may have been lost. See {@link Databases.losses}. */
   get losses(): number {
     return this.#databases.losses
   }
 
-  /** Whether {@link damaged} would list a chunk. Reads nothing. */
+  /**
+   * Whether any chunk is in quarantine, and would therefore be listed by {@link damaged}. Needs no
+   * I/O.
+   */
   get hasQuarantined(): boolean {
     return this.#databases.index.hasQuarantined
   }
 
-  /** Why bytes that `collect` should erase are still on this disk. Undefined if none are. */
+  /**
+   * Returns an error that explains why bytes that `collect` was asked to erase are still on this
+   * disk, or undefined if all of them have been erased.
+   */
   unerased(): DpsError | undefined {
     const { log, index } = this.#databases
     const { toErase } = index
@@ -231,13 +288,16 @@ export class LevelChunkStore implements ChunkStore, Part {
     return this.#databases.log.volumes.of(sequence)?.damage !== undefined
   }
 
+  /** The sequence number that the next record will get. */
   get nextSequence(): number {
     return this.#databases.nextSequence
   }
 
   /**
-   * @throws FAILED_PRECONDITION if the disk is in use (exit 11) or has another format, DATA_LOSS if its marker is
-   * damaged, RESOURCE_EXHAUSTED if the disk is too full to open it
+   * Opens the databases, recovers from any earlier crash, and starts maintaining the ballast file.
+   *
+   * @throws FAILED_PRECONDITION if the disk is in use (exit code 11) or has a different format,
+   *   DATA_LOSS if its marker is corrupt, or RESOURCE_EXHAUSTED if the disk is too full to open
    */
   async start(): Promise<void> {
     await this.#databases.open()
@@ -245,15 +305,23 @@ export class LevelChunkStore implements ChunkStore, Part {
     await this.#space.keepBallast()
   }
 
+  /**
+   * Waits for any running collection or reclaim, syncs and indexes the pending chunks, and closes
+   * the databases.
+   */
   async stop(): Promise<void> {
     await this.#freeing.settled()
-    // Chunks that were put without a barrier are worth keeping, but nobody relies on them.
+    // Chunks that were put without a barrier are worth keeping, but no caller relies on them, so
+    // errors are ignored.
     await this.barrier().catch(() => {})
     await this.#indexDurable()
     await this.#space.stop()
     await this.#databases.close({ checkpoint: this.#firstUnindexed() })
   }
 
+  /**
+   * Appends the chunks that are not already stored intact to the log. See {@link ChunkStore.put}.
+   */
   put(chunks: readonly NewChunk[], options: ChunkPutOptions = {}): Promise<{ stored: boolean }[]> {
     const work = this.#put(chunks, options)
     this.#puts.add(work)
@@ -272,7 +340,8 @@ export class LevelChunkStore implements ChunkStore, Part {
     signal?.throwIfAborted()
     const digests = chunks.map(({ digest }) => digest)
     const keys = digests.map(digestKey)
-    // Protect before the first lookup: a chunk that the collector has not marked by now is safe.
+    // Protect the chunks before the first lookup. Any chunk that the collector has not marked by
+    // now is then safe.
     lease?.protect(digests)
     const isDeleting = keys.map((key) => this.#deleting.has(key))
     await this.#databases.writable()
@@ -287,7 +356,8 @@ export class LevelChunkStore implements ChunkStore, Part {
     signal?.throwIfAborted()
     const fresh = chunks.filter((_, i) => !hits[i])
     if (fresh.length > 0) await this.#checkSpace(fresh, isCache)
-    // No `await` until the append, so that two concurrent puts of one chunk store it once.
+    // Don't `await` between here and the append, so that two concurrent puts of the same chunk
+    // store it only once.
     const records: NewRecord[] = []
     const waits: Promise<void>[] = []
     const { log } = this.#databases
@@ -303,14 +373,15 @@ export class LevelChunkStore implements ChunkStore, Part {
       const at = { kind, sizeBytes, ...checksums(bytes), sequence: log.reserve(sizeBytes) }
       records.push({ digest, at, bytes })
       const isNew = found[i] === undefined || isDeleting[i] === true
-      // Copied, because the digest may be a view on a much larger message.
+      // Copy the digest, because it may be a view of a much larger message.
       const entry: RecentChunk = { digest: digest.slice(), at, written: undefined, isNew }
       this.#recent.add(keys[i]!, entry)
       added.push(entry)
       return { stored: true }
     })
     if (added.length > 0) {
-      // So a long publish doesn't hold every digest in memory.
+      // The lease can cover new chunks by sequence number, so a long publish doesn't hold every
+      // digest in memory.
       lease?.unprotect(added.map(({ digest }) => digest))
       waits.push(this.#write(records, added, isLast && this.#puts.size === 1))
     }
@@ -362,6 +433,10 @@ export class LevelChunkStore implements ChunkStore, Part {
     return written
   }
 
+  /**
+   * Waits until all earlier puts are durable, sharing one disk sync with concurrent callers. See
+   * {@link ChunkStore.barrier}.
+   */
   barrier({ signal, maxDelayMs }: BarrierOptions = {}): Promise<void> {
     return raceSignal(this.#barrier.wait(maxDelayMs), signal)
   }
@@ -386,7 +461,7 @@ export class LevelChunkStore implements ChunkStore, Part {
     if (loss !== undefined) throw loss
   }
 
-  /** Resolves when all chunks that a barrier has covered are in the index. Never rejects. */
+  /** Adds all durable chunks to the index, and resolves once that is done. Never rejects. */
   #indexDurable(): Promise<void> {
     clearTimeout(this.#indexTimer)
     this.#indexTimer = undefined
@@ -411,11 +486,18 @@ export class LevelChunkStore implements ChunkStore, Part {
     return this.#databases.checkpoint(this.#firstUnindexed())
   }
 
-  /** All live records with a smaller sequence are in the index. */
+  /**
+   * Returns the lowest sequence number that may not be indexed yet. All live records below it are
+   * in the index.
+   */
   #firstUnindexed(): number {
     return this.#recent.firstSequence() ?? this.nextSequence
   }
 
+  /**
+   * Checks whether each chunk is stored. Chunks that are marked for deletion or are in a corrupt
+   * volume count as absent.
+   */
   async has(digests: readonly Digest[], options: ChunkPutOptions = {}): Promise<boolean[]> {
     const { lease, signal } = options
     signal?.throwIfAborted()
@@ -429,6 +511,10 @@ export class LevelChunkStore implements ChunkStore, Part {
     return present
   }
 
+  /**
+   * Returns the metadata of each chunk without reading its record, or undefined for a chunk that is
+   * not stored.
+   */
   async info(
     digests: readonly Digest[],
     options: AbortOptions = {},
@@ -438,12 +524,17 @@ export class LevelChunkStore implements ChunkStore, Part {
     return found.map((at, i) => at && infoOf({ digest: digests[i]!, at }))
   }
 
+  /**
+   * Reads a chunk and verifies its CRC, quarantining the record if it is corrupt. See
+   * {@link ChunkStore.get}.
+   */
   async get(digest: Digest, options: AbortOptions = {}): Promise<StoredChunk | undefined> {
     options.signal?.throwIfAborted()
-    // A caller that has protected the chunk too late must not rely on it.
+    // Hide a chunk that is being deleted, so that a caller that protected it too late doesn't rely
+    // on it.
     const key = this.#deleting.size > 0 ? digestKey(digest) : undefined
     if (key !== undefined && this.#deleting.has(key) && !this.#recent.has(key)) return undefined
-    // A repair may take the chunk out of quarantine during the lookup.
+    // Check the quarantine first, because a repair may release the chunk from it during the lookup.
     const quarantined = this.hasQuarantined
       ? this.#databases.index.findQuarantined(digest)
       : undefined
@@ -454,7 +545,8 @@ export class LevelChunkStore implements ChunkStore, Part {
     const read = await this.#stalls.track(this.#reads.read(digest, at))
     if (read === undefined) return undefined
     if ('bytes' in read) return { kind: read.at.kind, bytes: read.bytes }
-    // A volume may have millions of chunks, so they aren't quarantined one by one.
+    // A volume can hold millions of chunks, so those in a corrupt volume are not quarantined
+    // individually.
     const isOfVolume = this.#isInDamagedVolume(read.at)
     if (!isOfVolume) {
       await this.#indexDurable()
@@ -466,7 +558,10 @@ export class LevelChunkStore implements ChunkStore, Part {
     })
   }
 
-  /** The failure may have passed: a loose cable, a server that was away, too many open files. */
+  /**
+   * Retries reading a quarantined chunk, and stores it again if it is intact. The original failure
+   * may have been transient, such as a loose cable, an offline server or too many open files.
+   */
   async #retryQuarantined(
     digest: Digest,
     before: Location | undefined,
@@ -476,16 +571,21 @@ export class LevelChunkStore implements ChunkStore, Part {
     if (read === undefined || !('bytes' in read)) return undefined
     if (Buffer.compare(sha256(read.bytes), digest) !== 0) return undefined
     const chunk = { kind: read.at.kind, bytes: read.bytes }
-    // On a full disk it stays in quarantine, and can be read from there.
+    // If the disk is full, the chunk stays in quarantine and can still be read from there.
     await this.put([{ digest, ...chunk }]).catch(() => {})
     return chunk
   }
 
+  /**
+   * Reads and verifies a byte range of a chunk. Returns undefined if the chunk is not stored or
+   * can't be read in part.
+   */
   async getPart(digest: Digest, range: PartOfChunk): Promise<Uint8Array | undefined> {
     const [at] = await this.#lookUp([digest])
     return at && this.#stalls.track(this.#reads.readPart(digest, at, range))
   }
 
+  /** Lists all chunks in digest order, after making pending puts durable and indexing them. */
   async *list(options: AbortOptions & { after?: Digest } = {}): AsyncGenerator<ChunkInfo> {
     await this.#settle(options)
     for await (const entries of this.#databases.index.list(options)) {
@@ -493,6 +593,10 @@ export class LevelChunkStore implements ChunkStore, Part {
     }
   }
 
+  /**
+   * Lists the live chunks in a sequence range by scanning the log's keys and checking them against
+   * the index.
+   */
   async *listStored(
     options: AbortOptions & { from: number; to: number },
   ): AsyncGenerator<ChunkInfo> {
@@ -506,6 +610,7 @@ export class LevelChunkStore implements ChunkStore, Part {
     }
   }
 
+  /** Lists the quarantined chunks, each with the reason for its quarantine. */
   async *damaged(options: AbortOptions = {}): AsyncGenerator<Damage> {
     await this.#settle(options)
     for await (const damage of this.#databases.index.quarantined()) {
@@ -514,6 +619,7 @@ export class LevelChunkStore implements ChunkStore, Part {
     }
   }
 
+  /** Quarantines a chunk and reports it as corrupt. Does nothing if the chunk is not stored. */
   async quarantine(digest: Digest, reason: string, options: AbortOptions = {}): Promise<void> {
     await this.#settle(options)
     const [at] = await this.#lookUp([digest])
@@ -522,13 +628,17 @@ export class LevelChunkStore implements ChunkStore, Part {
     if (done) this.#reportDamage(digest, at, reason)
   }
 
-  /** Waits until everything put before is durable and indexed. */
+  /** Waits until all earlier puts are durable and indexed. */
   async #settle(options: AbortOptions = {}): Promise<void> {
     if (this.#recent.size > this.#durable.length) await this.barrier(options)
     else await this.#databases.readable()
     await this.#indexDurable()
   }
 
+  /**
+   * Durably removes the index entries of the candidates that are garbage, and returns their count
+   * and size. Their disk space is freed later by {@link reclaim}.
+   */
   collect(
     candidates: AsyncIterable<Digest>,
     options: ChunkCollectOptions,
@@ -579,7 +689,7 @@ export class LevelChunkStore implements ChunkStore, Part {
   #whileFreeing<T>(options: AbortOptions, work: () => Promise<T>): Promise<T> {
     return this.#freeing.run(async () => {
       this.#databases.checkFreeing()
-      // Freeing begins by writing the log files as tables, as opening does.
+      // Like opening, freeing starts by flushing the log files to tables, which needs free space.
       await this.#space.makeRoomToReopen(this.#databases.writtenPaths).catch(() => {})
       await this.#settle(options)
       return work().catch((error) => {
@@ -589,6 +699,10 @@ export class LevelChunkStore implements ChunkStore, Part {
     })
   }
 
+  /**
+   * Frees the disk space of collected chunks by rewriting sparse regions of the log. See
+   * {@link ChunkStore.reclaim}.
+   */
   reclaim(options: ReclaimOptions = {}): Promise<{ reclaimedBytes: number }> {
     const reclaiming = this.#whileFreeing(options, async () => {
       const { reclaimedBytes, noRoom } = await this.#space.withoutRefill(async (makeRoom) =>
@@ -623,6 +737,10 @@ export class LevelChunkStore implements ChunkStore, Part {
     })
   }
 
+  /**
+   * Returns the chunk totals and the space usage of this disk. `usedBytes` is cached and may be
+   * slightly stale.
+   */
   async stats(options: AbortOptions = {}): Promise<StoreStats> {
     options.signal?.throwIfAborted()
     const usedBytes = await this.#space.usedBytes(async () => {
@@ -636,11 +754,17 @@ export class LevelChunkStore implements ChunkStore, Part {
     return { ...this.#totals(), usedBytes, freeBytes, leftBytes, capacityBytes }
   }
 
-  /** The size of the files in `chunks/`. */
+  /** Returns the total size, in bytes, of the files in `chunks/`. */
   volumeBytes(): Promise<number> {
     return this.#databases.log.volumes.usedBytes()
   }
 
+  /**
+   * Recomputes the volume sizes and index counters, and reindexes any region whose counters
+   * disagree with its entries.
+   *
+   * @returns whether the totals or any region were wrong
+   */
   async recount(options: RecountOptions): Promise<boolean> {
     await this.#databases.readable()
     const { log, index } = this.#databases
@@ -673,7 +797,10 @@ export class LevelChunkStore implements ChunkStore, Part {
     return { chunks: totals.chunks + chunks, bytes: totals.bytes + bytes }
   }
 
-  /** Like `#locateAll`, without waiting. Undefined if that isn't possible now. */
+  /**
+   * Synchronous fast path for `#locateAll`. Returns undefined if the lookup can't be done without
+   * waiting.
+   */
   #locateNow(digests: readonly Digest[]): (Location | undefined)[] | undefined {
     if (!this.#databases.isHealthy) return undefined
     const { index } = this.#databases
@@ -687,14 +814,17 @@ export class LevelChunkStore implements ChunkStore, Part {
       try {
         located.push(recent?.at ?? this.#quick.run(() => index.findSync(digest)))
       } catch {
-        // The other way reports the error.
+        // Fall back to the asynchronous lookup, which reports the error.
         return undefined
       }
     }
     return located
   }
 
-  /** Finds each chunk, first among the recent ones: their location is newer than the index's. */
+  /**
+   * Returns the location of each chunk. Recent chunks are checked first, because their locations
+   * are newer than those in the index.
+   */
   async #locateAll(digests: readonly Digest[]): Promise<(Location | undefined)[]> {
     await this.#databases.readable()
     const places = digests.map((digest) => this.#recent.get(digestKey(digest)))
@@ -707,7 +837,7 @@ export class LevelChunkStore implements ChunkStore, Part {
         await recent.written
         located.push(recent.at)
       } else {
-        // The chunk may have been put while the index was read.
+        // The chunk may have been put while the index was being read.
         const late = this.#recent.get(digestKey(digests[i]!))
         await late?.written
         located.push(late?.at ?? found[next])
@@ -717,7 +847,10 @@ export class LevelChunkStore implements ChunkStore, Part {
     return located
   }
 
-  /** If the lookup finds the index corrupt, it waits for the rebuilt one. */
+  /**
+   * Looks up chunks in the index. If the index turns out to be corrupt, waits for it to be rebuilt
+   * and retries.
+   */
   async #find(digests: readonly Digest[]): Promise<(Location | undefined)[]> {
     try {
       return await this.#databases.index.find(digests)

@@ -1,12 +1,21 @@
-/** Chunks whose put was confirmed, and which a failed disk lost before a barrier made them durable. */
+/**
+ * Tracks chunks whose put was acknowledged but that a disk failure lost before a barrier made them
+ * durable.
+ */
 import { DpsError, plural } from '../../base/index.js'
 import { type Digest, digestKey } from '../../content/index.js'
 import type { ChunkIndex } from './chunk-index.js'
 
+/**
+ * The set of acknowledged chunks that were lost in a disk failure and have not been stored again.
+ */
 export class LostChunks {
   readonly #lost = new Set<string>()
 
-  /** It is unknown which barrier covers a lost chunk, so all barriers fail until it is stored again. */
+  /**
+   * Returns an error if any chunks are still lost. We don't know which barrier covers a lost chunk,
+   * so all barriers fail until it has been stored again.
+   */
   problem(): DpsError | undefined {
     if (this.#lost.size === 0) return undefined
     return new DpsError(
@@ -16,12 +25,15 @@ export class LostChunks {
     )
   }
 
-  /** Call it for chunks that are durable. */
+  /** Removes chunks from the set. Call it for chunks that have become durable. */
   found(chunks: readonly { digest: Digest }[]): void {
     for (const { digest } of chunks) this.#lost.delete(digestKey(digest))
   }
 
-  /** Finds out which of these chunks are gone, after the databases were opened again. */
+  /**
+   * Checks which of the written chunks are missing from the index after the databases were
+   * reopened, and records them as lost.
+   */
   async afterOpen(index: ChunkIndex, written: readonly { digest: Digest }[]): Promise<void> {
     const found = await index.find(written.map(({ digest }) => digest))
     for (const [i, { digest }] of written.entries()) {

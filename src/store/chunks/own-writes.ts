@@ -1,29 +1,40 @@
 /**
- * Tells which records this process wrote recently. They are not read again to check that they
- * exist, because the database has just accepted them and storage decays slowly.
+ * Tracks which records this process wrote recently. A repeated put doesn't read them back to verify
+ * them, because the database has only just accepted them and bit rot is slow.
  */
 import type { Clock } from '../../base/index.js'
 
 /**
- * Number of marks within `trustMs`. So a record loses its trust at most a sixth of that time too
- * early.
+ * Number of marks that are recorded per `trustMs`. A record therefore stops being trusted at most a
+ * sixth of that time too early.
  */
 const MARKS = 6
 
+/**
+ * Determines from a record's sequence number whether this process wrote it within the last
+ * `trustMs`.
+ */
 export class OwnWrites {
   readonly #clock: Clock
   readonly #trustMs: number
-  /** Positions of the log's end at some moments of the last `trustMs`, oldest first. */
+  /** Samples of the log's end position during the last `trustMs`, oldest first. */
   #marks: { atMs: number; sequence: number }[] = []
 
-  /** @param trustMs 0: no record is trusted. */
+  /**
+   * Creates a tracker that has no marks yet.
+   *
+   * @param trustMs how long a record is trusted after it was written. 0 means that no record is
+   *   trusted
+   */
   constructor(clock: Clock, trustMs: number) {
     this.#clock = clock
     this.#trustMs = trustMs
   }
 
   /**
-   * Whether the record at `sequence` was written recently. @param end the current end of the log.
+   * Checks whether this process wrote the record at `sequence` within the last `trustMs`.
+   *
+   * @param end the current end of the log
    */
   has(sequence: number, end: number): boolean {
     this.mark(end)
@@ -31,7 +42,10 @@ export class OwnWrites {
     return oldest !== undefined && sequence >= oldest.sequence
   }
 
-  /** Notes that records from `end` on are written after now. Call it when the log is opened. */
+  /**
+   * Records the current end of the log, so that later records are known to be newer than this
+   * moment. Call it when the log is opened.
+   */
   mark(end: number): void {
     if (this.#trustMs === 0) return
     const atMs = this.#clock.monotonicMs()

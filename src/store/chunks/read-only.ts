@@ -1,4 +1,4 @@
-/** Opens a disk that can't be written, or must not be. */
+/** Helpers for opening a disk that can't or must not be written to. */
 import { constants } from 'node:fs'
 import { access, mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -6,6 +6,7 @@ import { DpsError } from '../../base/index.js'
 import { linkedCopy } from '../../leveldb/index.js'
 import { Volume } from './volume.js'
 
+/** The UNAVAILABLE error for an attempt to modify a disk whose file system is read-only. */
 export class ReadOnlyError extends DpsError {
   constructor(path: string) {
     super('UNAVAILABLE', `the disk of ${path} is read-only: nothing is stored or freed there`, {
@@ -14,7 +15,7 @@ export class ReadOnlyError extends DpsError {
   }
 }
 
-/** Whether the file system of a path refuses all writes. */
+/** Checks whether a path is on a read-only file system. */
 export function isReadOnly(path: string): Promise<boolean> {
   return access(path, constants.W_OK).then(
     () => false,
@@ -22,13 +23,13 @@ export function isReadOnly(path: string): Promise<boolean> {
   )
 }
 
-/** Copies the databases of a disk to a new folder, with links in place of their tables. */
+/** Copies the databases of a disk to a new folder, linking their tables instead of copying them. */
 export async function linkDisk(path: string, copy: string): Promise<void> {
   const [from, to] = [join(path, 'chunks'), join(copy, 'chunks')]
   await mkdir(to, { recursive: true, mode: 0o700 })
   for (const first of await Volume.list(from)) {
     await linkedCopy(Volume.pathOf(from, first), Volume.pathOf(to, first))
   }
-  // A missing index is built again from the chunks.
+  // Ignore errors, because a missing index is rebuilt from the chunk log.
   await linkedCopy(join(path, 'index'), join(copy, 'index')).catch(() => {})
 }

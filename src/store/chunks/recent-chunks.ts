@@ -1,5 +1,5 @@
 /**
- * Holds chunks that were put but are not in the index yet, because the index lists only durable
+ * Tracks chunks that have been put but not indexed yet, because the index lists only durable
  * chunks.
  */
 import { type Digest, digestKey } from '../../content/index.js'
@@ -8,48 +8,57 @@ import type { Location } from './keys.js'
 export interface RecentChunk {
   digest: Digest
   at: Location
-  /** Settles when the record is written. `undefined` after that. */
+  /** Settles when the record has been written. It is `undefined` after that. */
   written: Promise<void> | undefined
-  /** True when the chunk was not stored before. */
+  /** True if the chunk was not already stored. */
   isNew: boolean
 }
 
+/** The in-memory list of chunks between their put and their indexing, keyed by `digestKey`. */
 export class RecentChunks {
-  /** Ordered by sequence. */
+  /** The chunks in sequence order, keyed by `digestKey`. */
   readonly #chunks = new Map<string, RecentChunk>()
-  /** Chunks that are written and wait for a barrier. */
+  /** Chunks that have been written and are waiting for a barrier. */
   #written: RecentChunk[] = []
   #writtenBytes = 0
-  /** Totals of the chunks that were not stored before. */
+  /** Number and total size of the recent chunks that were not already stored. */
   readonly totals = { chunks: 0, bytes: 0 }
 
+  /** Number of chunks that are not indexed yet. */
   get size(): number {
     return this.#chunks.size
   }
 
-  /** Bytes of chunks that are written and wait for a barrier. */
+  /** Total size, in bytes, of the chunks that have been written and are waiting for a barrier. */
   get writtenBytes(): number {
     return this.#writtenBytes
   }
 
+  /** Number of chunks that have been written and are waiting for a barrier. */
   get writtenChunks(): number {
     return this.#written.length
   }
 
+  /** Returns the recent chunk with this `digestKey`, if there is one. */
   get(key: string): RecentChunk | undefined {
     return this.#chunks.get(key)
   }
 
+  /** Checks whether the chunk with this `digestKey` has been put but not indexed yet. */
   has(key: string): boolean {
     return this.#chunks.has(key)
   }
 
-  /** Chunks must be added in the order of their sequences, and each key only once. */
+  /**
+   * Adds a chunk that is about to be written. Chunks must be added in sequence order, and each key
+   * only once.
+   */
   add(key: string, chunk: RecentChunk): void {
     this.#chunks.set(key, chunk)
     if (chunk.isNew) this.#count(1, chunk.at.sizeBytes)
   }
 
+  /** Marks chunks as written, so that the next barrier covers them. */
   markWritten(chunks: readonly RecentChunk[]): void {
     for (const chunk of chunks) {
       chunk.written = undefined
@@ -58,7 +67,10 @@ export class RecentChunks {
     }
   }
 
-  /** Removes and returns the chunks that the barrier which begins now will make durable. */
+  /**
+   * Returns the chunks that a barrier starting now will make durable, and clears the list of chunks
+   * waiting for one.
+   */
   takeWritten(): RecentChunk[] {
     const chunks = this.#written
     this.#written = []
@@ -66,7 +78,7 @@ export class RecentChunks {
     return chunks
   }
 
-  /** Removes chunks that are in the index now, or whose write failed. */
+  /** Removes chunks that have been indexed or whose write failed. */
   remove(chunks: readonly RecentChunk[]): void {
     for (const chunk of chunks) {
       const key = digestKey(chunk.digest)
@@ -76,7 +88,11 @@ export class RecentChunks {
     }
   }
 
-  /** Removes all chunks. @returns those that were written, so their put was confirmed. */
+  /**
+   * Removes all chunks.
+   *
+   * @returns the chunks that had been written, and whose put was therefore acknowledged
+   */
   clear(): RecentChunk[] {
     this.takeWritten()
     const chunks = [...this.#chunks.values()]
@@ -84,7 +100,7 @@ export class RecentChunks {
     return chunks.filter(({ written }) => written === undefined)
   }
 
-  /** The smallest sequence, or `undefined` when there are no chunks. */
+  /** Returns the lowest sequence number of any recent chunk, or `undefined` if there are none. */
   firstSequence(): number | undefined {
     for (const { at } of this.#chunks.values()) return at.sequence
     return undefined

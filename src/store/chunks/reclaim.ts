@@ -1,10 +1,12 @@
 /**
- * Gives disk space back: copies the live records of sparse ranges of the log to its end, then
- * clears and compacts only those ranges.
+ * Reclaims disk space. The live records in sparse ranges of the log are copied to its end, and then
+ * only those ranges are cleared and compacted.
  *
- * The counts of the regions, and the places to erase, say where to look. Whether a record is live is asked of the index, for each one.
- * Nothing is cleared until both agree.
- * Quarantined records stay where they are, because a later read may succeed.
+ * The region counters and the list of places to erase select the candidate ranges. The index is
+ * then consulted for each record to decide whether it is live. Nothing is cleared until the
+ * counters and the index agree.
+ *
+ * Quarantined records are left in place, because a later read may succeed.
  */
 import { type AbortOptions, DiskFullError, type DpsError } from '../../base/index.js'
 import type { Digest } from '../../content/index.js'
@@ -16,48 +18,67 @@ import { type Location, recordBytes, recordOfKey, type SequenceRange } from './k
 import type { Damaged, RecordReader } from './record-reader.js'
 import { GRADE, REGION_BYTES, RegionChanges, regionOf } from './regions.js'
 
-/** Free space that copying leaves for the databases. */
+/** Free space, in bytes, that copying leaves for the databases. */
 const SPARE_BYTES = 4 * 1024 * 1024
 /**
- * The region that is being written is closed early only when it has at least this many dead
- * bytes.
+ * Number of dead bytes above which the region that is being written is closed early so that it can
+ * be reclaimed.
  */
 const OPEN_REGION_DEAD_BYTES_MIN = 1024 * 1024
-/** Largest number of adjacent regions that are cleared together, unless nothing in them is live. */
+/**
+ * Maximum number of adjacent regions that are cleared together. The limit doesn't apply if they
+ * have no live records.
+ */
 const REGIONS_AT_ONCE = 16
 const COPY_BYTES_AT_ONCE = 8 * 1024 * 1024
-/** Copying so little is worth it even if enough was gained. */
+/**
+ * Amount of live data, in bytes, up to which a range is cheap enough to reclaim even after the
+ * requested space has been freed.
+ */
 const CHEAP_BYTES = REGION_BYTES / 16
-/** With this much free beside the copies, full log files and the tables at both edges of a range fit in any case. */
+/**
+ * Free space, in addition to the copies, that is always enough for full log files and the tables at
+ * both edges of a range.
+ */
 const AMPLE_BYTES = 2 * REGION_BYTES
-/** With less, the copies are written as a table after each step of this size. */
+/**
+ * Number of bytes to copy per step when free space is tight. The copies are flushed to a table
+ * after each step.
+ */
 const TIGHT_COPY_BYTES_AT_ONCE = 4 * 1024 * 1024
 
 export interface ReclaimComponents {
   databases: Databases
   reads: RecordReader
   freeBytes(): Promise<number>
-  /** Tries to have so many bytes free, and keeps puts from taking them. */
+  /** Tries to free up this many bytes, and prevents puts from using them. */
   makeRoom(bytes: number): Promise<unknown>
-  /** Whether space is so short that it is worth more copying. */
+  /** Whether free space is so low that denser regions are worth reclaiming too. */
   isAlmostFull: boolean
-  /** Every live record with a smaller sequence is in the index. */
+  /** Returns a sequence number below which every live record is indexed. */
   indexedBelow(): number
-  /** Indexes all that was put so far. */
+  /** Makes all earlier puts durable and indexes them. */
   settle(): Promise<void>
   damaged(digest: Digest, read: Damaged): Promise<void>
-  /** Repairs the entries and the counts of a region. */
+  /** Repairs the index entries and counters of a region. */
   reindex(region: number): Promise<void>
 }
 
-/** @returns `noRoom` if it has left ranges, because the disk has no room to rewrite them */
+/**
+ * Reclaims the space of dead records in sparse regions, and erases the records that are due for
+ * erasure.
+ *
+ * @returns the number of bytes reclaimed. `noRoom` is set if ranges were skipped because there was
+ *   not enough free space to rewrite them
+ */
 export async function reclaim(
   components: ReclaimComponents,
   { enoughBytes = Number.POSITIVE_INFINITY, ...options }: ReclaimOptions,
 ): Promise<{ reclaimedBytes: number; noRoom?: DpsError }> {
   let reclaimedBytes = 0
   const ranges = await sparseRanges(components, Number.isFinite(enoughBytes))
-  // The emptiest first, and of those the longest, because they make room for the copies of the others.
+  // Process the emptiest ranges first, and among those the longest, because they free up space for
+  // the other ranges' copies.
   ranges.sort((a, b) => a.liveBytes - b.liveBytes || b.regions.length - a.regions.length)
   let noRoom: DpsError | undefined
   for (const range of ranges) {
@@ -79,10 +100,10 @@ export async function reclaim(
 }
 
 /**
- * Makes room for clearing a range. If LevelDB runs out of space midway, it keeps what it has written, and may lack the
- * room to open again.
+ * Frees up the space that is needed to clear a range. This must happen first, because if LevelDB
+ * runs out of space midway, it keeps what it has written and may not have enough space to reopen.
  *
- * @returns `neededBytes` if the range must not be begun, because less than that is free
+ * @returns `neededBytes` is set if less than that is free, in which case the range must be skipped
  */
 async function prepare(
   { databases, makeRoom, freeBytes }: ReclaimComponents,
@@ -94,16 +115,18 @@ async function prepare(
   if ((await freeBytes()) >= liveBytes + AMPLE_BYTES) return { isTight: false }
   const lacking = async (bytes: number) => {
     const neededBytes = bytes + (liveBytes > 0 ? SPARE_BYTES : Math.min(bytes, SPARE_BYTES))
-    // Others write meanwhile.
+    // Ask for extra, because other writes continue in the meantime.
     await makeRoom(neededBytes + SPARE_BYTES)
     return (await freeBytes()) < neededBytes ? { isTight: true, neededBytes } : undefined
   }
-  // A step is in the log file and in its table at once. After a crash, opening writes that table again.
+  // The copies of one step exist in the log file and in a table at the same time. After a crash,
+  // opening writes that table again.
   let passingBytes = 2 * Math.min(liveBytes, TIGHT_COPY_BYTES_AT_ONCE)
   if (liveBytes > 0 || range.to > log.volumes.last.first) {
     const refusal = await lacking(Math.max(await log.unflushedBytes(), liveBytes + passingBytes))
     if (refusal !== undefined) return refusal
-    // Otherwise the copies would share a table with the end of the range, and be written once more.
+    // Flush now, or the copies would share a table with the end of the range and be rewritten
+    // again.
     await log.flush()
   }
   for (const gap of clearableParts(databases, range))
@@ -111,7 +134,10 @@ async function prepare(
   return (await lacking(liveBytes + passingBytes)) ?? { isTight: true }
 }
 
-/** The place of a record, as `ChunkIndex.toErase` names it. */
+/**
+ * Returns the place that contains a record: the first sequence number of its region within its
+ * volume. See `ChunkIndex.toErase`.
+ */
 export function placeOf({ volumes }: ChunkLog, { sequence }: Location): number {
   return Math.max(regionOf(sequence) * REGION_BYTES, volumes.of(sequence)?.first ?? 0)
 }
@@ -125,7 +151,12 @@ interface CopyOptions extends AbortOptions {
   isTight: boolean
 }
 
-/** @param isSparing joins only regions that are cheap to clear, so that the others can be left out */
+/**
+ * Returns the ranges of adjacent regions that are worth clearing or must be erased.
+ *
+ * @param isSparing merges only regions that are cheap to clear, so that the expensive ones can be
+ *   skipped
+ */
 async function sparseRanges(
   components: ReclaimComponents,
   isSparing: boolean,
@@ -143,7 +174,7 @@ async function sparseRanges(
   if (erased.has(open) || (sparse.get(open)?.deadBytes ?? 0) > OPEN_REGION_DEAD_BYTES_MIN) {
     log.skipTo((open + 1) * REGION_BYTES)
   }
-  // Otherwise a busy disk would leave out the region that was just closed.
+  // Index the pending puts, or a busy disk would skip the region that was just closed.
   if (erased.size > 0) await components.settle()
   const end = regionOf(Math.min(indexedBelow(), log.nextSequence))
   const copiedBytesMax = isSparing ? CHEAP_BYTES : (await freeBytes()) / 2
@@ -155,7 +186,8 @@ async function sparseRanges(
     const last = ranges.at(-1)
     const joinedBytes = (last?.liveBytes ?? 0) + liveBytes
     const fits = (last?.regions.length ?? 0) < REGIONS_AT_ONCE && joinedBytes <= copiedBytesMax
-    // A long range of dead records may contain a whole volume, which is deleted without a compaction.
+    // Always merge fully dead regions: a long dead range may contain a whole volume, which is
+    // deleted without a compaction.
     if (last?.to === from && (fits || joinedBytes === 0)) {
       Object.assign(last, { to, liveBytes: joinedBytes }).regions.push(region)
     } else ranges.push({ from, to, liveBytes, regions: [region] })
@@ -163,7 +195,11 @@ async function sparseRanges(
   return ranges
 }
 
-/** @returns the number of bytes gained: those of the dead records */
+/**
+ * Copies the live records out of a range, then deletes the range.
+ *
+ * @returns the number of bytes reclaimed, which is the size of the dead records
+ */
 async function clearRange(
   components: ReclaimComponents,
   { from, to, regions }: SparseRange,
@@ -180,21 +216,25 @@ async function clearRange(
     const again = { from: region * REGION_BYTES, to: (region + 1) * REGION_BYTES }
     movedBytes += await copyLive(components, again, options)
   }
-  // Listing may have repaired a volume. The records that it has lost must be in quarantine before anything is cleared.
+  // Listing may have triggered a volume repair. Any records that it lost must be quarantined before
+  // anything is cleared.
   await databases.checkRepairs()
-  // Looked up now: the sequences of a deleted volume count as those of the one before it.
+  // Look up the volumes now, because the sequence numbers of a deleted volume resolve to the
+  // preceding volume.
   const places = index.toErase
     .filter((place) => place >= from && place < to)
     .map((place) => ({ place, volume: log.volumes.of(place) }))
-  // The order matters, and each step is durable before the next: copies, index entries, deletion.
+  // The order matters: copies, then index entries, then deletion. Each step is durable before the
+  // next one starts.
   for (const gap of clearableParts(databases, { from, to })) {
     await databases.clear(gap, indexedBelow(), options)
   }
-  // The corrupt files that repairs have kept may contain purged bytes too, even if the chunk has moved since.
+  // The corrupt files that repairs have set aside may also contain purged data, even if the chunk
+  // has moved since.
   if (places.length > 0) await log.volumes.deleteLostFiles()
   const deadBytes = await index.cleared(
     regions.filter((region) => !isDamaged(log, region)),
-    // A volume may have turned out to be damaged meanwhile.
+    // A volume may have been found to be corrupt in the meantime.
     places.filter(({ volume }) => volume?.damage === undefined).map(({ place }) => place),
   )
   await databases.checkpoint(indexedBelow())
@@ -206,7 +246,10 @@ function isDamaged(log: ChunkLog, region: number): boolean {
   return log.volumes.damagedWithin({ from, to: from + REGION_BYTES }).length > 0
 }
 
-/** A range without its damaged volumes and its quarantined records. */
+/**
+ * Returns the parts of a range that may be cleared, which excludes corrupt volumes and quarantined
+ * records.
+ */
 function clearableParts({ log, index }: Databases, range: SequenceRange): SequenceRange[] {
   const quarantined = index
     .quarantinedRecords()
@@ -214,7 +257,7 @@ function clearableParts({ log, index }: Databases, range: SequenceRange): Sequen
   return [...gapsBetween([...log.volumes.damagedWithin(range), ...quarantined], range)]
 }
 
-/** The parts of a range that are outside of all of `kept`. */
+/** Yields the parts of `range` that don't overlap any range in `kept`. */
 function* gapsBetween(kept: SequenceRange[], range: SequenceRange): Generator<SequenceRange> {
   let { from } = range
   for (const each of kept.sort((a, b) => a.from - b.from)) {
@@ -225,7 +268,12 @@ function* gapsBetween(kept: SequenceRange[], range: SequenceRange): Generator<Se
   if (from < range.to) yield { from, to: range.to }
 }
 
-/** @param options.listed gets all records of the range */
+/**
+ * Copies the live records of a range to the end of the log, updates their index entries, and
+ * returns the number of bytes copied.
+ *
+ * @param options.listed accumulates every record in the range, whether live or dead
+ */
 async function copyLive(
   components: ReclaimComponents,
   { from, to }: SequenceRange,
@@ -238,8 +286,8 @@ async function copyLive(
   let bytes = 0
   const copy = async () => {
     if (records.length === 0) return
-    // Sequences are taken in the same turn as the append, because keys must be written in their
-    // order.
+    // Reserve the sequence numbers in the same event loop turn as the append, because keys must be
+    // written in order.
     const copies = records.map((record): NewRecord => {
       const sequence = log.reserve(record.at.sizeBytes)
       return { ...record, at: { ...record.at, sequence } }

@@ -1,4 +1,4 @@
-/** Reads records from the log, a limited number at a time, and checks their CRC. */
+/** Reads records from the log with limited concurrency, and verifies their CRCs. */
 import { crc32, DpsError, Limit } from '../../base/index.js'
 import type { Digest } from '../../content/index.js'
 import { levelCode, levelMessage } from '../../leveldb/index.js'
@@ -9,12 +9,19 @@ import type { Location } from './keys.js'
 import type { QuickReads } from './quick-reads.js'
 
 /**
- * Enough to keep the disk and two cores busy, and few enough to bound memory: 8 x 4 MiB at most.
+ * Maximum number of concurrent reads of large records. It is enough to keep the disk and two cores
+ * busy, and limits memory use to 8 x 4 MiB.
  */
 const READS_MAX = 8
-/** Small records are read together, in few calls of LevelDB: 128 x 64 KiB at most. */
+/**
+ * Maximum number of concurrent reads of small records, which are batched into a few LevelDB calls.
+ * It limits memory use to 128 x 64 KiB.
+ */
 const SMALL_READS_MAX = 128
-/** Larger records are always read in the thread pool. */
+/**
+ * Maximum size, in bytes, of a record that may be read synchronously. Larger records always go
+ * through the thread pool.
+ */
 const QUICK_BYTES_MAX = 16 * 1024
 
 export interface Damaged {
@@ -24,6 +31,7 @@ export interface Damaged {
 
 export type ReadResult = { at: Location; bytes: Uint8Array } | Damaged
 
+/** Reads and verifies chunk records, and follows records that a concurrent reclaim has moved. */
 export class RecordReader {
   readonly #databases: Databases
   readonly #locate: (digest: Digest) => Promise<Location | undefined>
@@ -32,8 +40,10 @@ export class RecordReader {
   readonly #smallReads = new Limit(SMALL_READS_MAX)
 
   /**
-   * @param locate finds the record again when it is not where it was: a reclaim may have moved
-   * it.
+   * Creates a reader for the log of one disk.
+   *
+   * @param locate looks up a chunk's current location after a failed read, because a reclaim may
+   *   have moved the record
    */
   constructor(
     databases: Databases,
@@ -45,7 +55,10 @@ export class RecordReader {
     this.#locate = locate
   }
 
-  /** Reads and checks a small record without waiting. Undefined if that fails: {@link read} finds out why. */
+  /**
+   * Tries to read and verify a small record synchronously. Returns undefined on any failure; use
+   * {@link read} to find out why.
+   */
   readNow(digest: Digest, at: Location): Uint8Array | undefined {
     if (at.sizeBytes > QUICK_BYTES_MAX || !this.#quick.allows(1)) return undefined
     try {
@@ -59,7 +72,10 @@ export class RecordReader {
     }
   }
 
-  /** Returns `undefined` when the chunk was deleted meanwhile. */
+  /**
+   * Reads and verifies a record. Returns its bytes, or the reason why it is corrupt or missing, or
+   * `undefined` if the chunk was deleted in the meantime.
+   */
   async read(digest: Digest, at: Location): Promise<ReadResult | undefined> {
     const bytes = this.readNow(digest, at)
     if (bytes !== undefined) return { at, bytes }
@@ -76,8 +92,8 @@ export class RecordReader {
   }
 
   /**
-   * Reads a part of the bytes and checks it. Returns `undefined` if that is not possible: then
-   * {@link read} all of them, which also finds out why.
+   * Reads and verifies a byte range of a record. Returns `undefined` if that fails. The caller
+   * should then {@link read} the whole record, which also determines the cause.
    */
   async readPart(
     digest: Digest,
@@ -85,7 +101,7 @@ export class RecordReader {
     { offset, length }: PartOfChunk,
   ): Promise<Uint8Array | undefined> {
     const { partCrcs, sizeBytes } = at
-    // A wrong manifest may ask for more than there is.
+    // An invalid manifest may request bytes past the end of the chunk.
     if (partCrcs === undefined || offset + length > sizeBytes) return undefined
     const first = Math.floor(offset / PART_BYTES)
     const from = first * PART_BYTES
@@ -97,7 +113,10 @@ export class RecordReader {
     return bytes.subarray(offset - from, offset - from + length)
   }
 
-  /** Returns the reason why a record is damaged or missing, or `undefined` when it is intact. */
+  /**
+   * Verifies a record. Returns the reason why it is corrupt or missing, or `undefined` if it is
+   * intact.
+   */
   async check(digest: Digest, at: Location): Promise<string | undefined> {
     const read = await this.read(digest, at)
     if (read === undefined) return 'it was deleted'
@@ -106,7 +125,7 @@ export class RecordReader {
 
   async #readAt(digest: Digest, at: Location): Promise<ReadResult> {
     try {
-      // Directly from the table: LevelDB would copy the bytes twice.
+      // Read directly from the table, because LevelDB would copy the bytes twice.
       const whole = { offset: 0, length: at.sizeBytes }
       const direct = at.sizeBytes < PART_BYTES ? undefined : await this.readPart(digest, at, whole)
       if (direct !== undefined) return { at, bytes: direct }

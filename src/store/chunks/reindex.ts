@@ -1,8 +1,10 @@
 /**
- * Repairs the index for one region whose counts disagree with its entries. See docs/decisions/0131-damaged-rows.md.
+ * Repairs the index for a region whose counters disagree with its entries. See
+ * docs/decisions/0131-damaged-rows.md.
  *
- * A hidden entry looks like that of a freed chunk. So all records of the region count as live again, and garbage
- * collection frees the unneeded ones once more.
+ * An entry hidden by corruption is indistinguishable from that of a freed chunk. So every record in
+ * the region is treated as live again, and garbage collection frees the unneeded ones a second
+ * time.
  */
 import { type AbortOptions, batches } from '../../base/index.js'
 import { digestKey } from '../../content/index.js'
@@ -17,13 +19,17 @@ const LOOKED_UP_TOGETHER = 1000
 export interface ReindexComponents {
   databases: Databases
   reads: RecordReader
-  /** Every live record with a smaller sequence is in the index. */
+  /** Returns a sequence number below which every live record is indexed. */
   indexedBelow(): number
-  /** Indexes all that was put so far. */
+  /** Makes all earlier puts durable and indexes them. */
   settle(): Promise<void>
 }
 
-/** No collection or reclaim may run meanwhile. Leaves a region of a damaged volume as it is. */
+/**
+ * Rebuilds the index entries and counters of a region from its records. It must not run
+ * concurrently with a collection or reclaim. A region that overlaps a corrupt volume is left
+ * unchanged.
+ */
 export async function reindex(
   { databases, reads, indexedBelow, settle }: ReindexComponents,
   region: number,
@@ -32,7 +38,8 @@ export async function reindex(
   const { log, index } = databases
   const isKept = databases.keptRecords()
   const [from, to] = [region * REGION_BYTES, (region + 1) * REGION_BYTES]
-  // New records would be missing in the counts.
+  // Close the region, because records appended to it from now on would be missing from the
+  // counters.
   if (log.nextSequence >= from) log.skipTo(to)
   await settle()
   const records: IndexEntry[] = []

@@ -1,11 +1,12 @@
-/** Reads several records in one call of LevelDB, because each call wakes a thread. */
+/** Batches reads of several records into one LevelDB call, because each call wakes a thread. */
 import { Batcher, firstUpTo } from '../../base/index.js'
 
-/** Limit for the records of one call, except that a single record may be larger. */
+/** Maximum total size, in bytes, of the records in one call. A single record may exceed it. */
 const CALL_BYTES_MAX = 1024 * 1024
 
 type Value = Uint8Array | undefined
 
+/** Creates a batcher that combines concurrent single-record reads into calls of `readAll`. */
 export function sharedReads(readAll: (keys: Uint8Array[]) => Promise<Value[]>) {
   const readAlone = async (key: Uint8Array) => (await readAll([key]))[0]
   return new Batcher<{ key: Uint8Array; sizeBytes: number }, Value>({
@@ -13,7 +14,7 @@ export function sharedReads(readAll: (keys: Uint8Array[]) => Promise<Value[]>) {
     choose: (waiting) => firstUpTo(CALL_BYTES_MAX, waiting),
     handle(batch) {
       const keys = batch.map(({ key }) => key)
-      // One damaged record makes the whole call fail.
+      // One corrupt record fails the whole call, so retry each key individually.
       return readAll(keys).catch(() => keys.map(readAlone))
     },
   })

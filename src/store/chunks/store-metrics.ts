@@ -2,8 +2,8 @@ import type { Metrics } from '../../observability/index.js'
 import type { ChunkStore } from './chunk-store.js'
 
 /**
- * Gauges that read the store's statistics at each scrape. After the store is closed they keep
- * their last values.
+ * Registers gauges that read the store's statistics on each scrape. Once the store is closed, they
+ * keep their last values.
  */
 export function storeMetrics(metrics: Metrics, store: Pick<ChunkStore, 'stats'>): void {
   const gauges = [

@@ -1,8 +1,10 @@
 /**
- * Reads records directly from the tables of a volume. Unlike LevelDB, this writes nothing, needs no open database, and
- * can read a part of a value. For the format see `doc/table_format.md` in LevelDB's sources.
+ * Reads records directly from the tables of a volume. Unlike LevelDB, it writes nothing, doesn't
+ * need an open database, and can read part of a value. For the format, see `doc/table_format.md` in
+ * LevelDB's source.
  *
- * It ignores deletions: a key is written only once, and nobody asks for a deleted one.
+ * Deletion markers are ignored, because each key is written only once and deleted keys are never
+ * requested.
  */
 import { sep } from 'node:path'
 import { DpsError } from '../../base/index.js'
@@ -11,19 +13,26 @@ import { findRecord } from './carving.js'
 import type { PartOfChunk } from './chunk-store.js'
 import { sequenceOfKey } from './keys.js'
 
-/** While a volume is written, its list of tables is read again at most this often. */
+/** Minimum interval between reloads of the table list while a volume is being written. */
 const LIST_EVERY_MS = 1000
-/** The numbers of one table in the list. A large disk has 100,000 tables, so they are no objects. */
+/**
+ * Field offsets within one table's slot in the packed table list. A large disk has 100,000 tables,
+ * so they are stored in a typed array instead of as objects.
+ */
 const [FIRST, LAST, NUMBER, SIZE, FIELDS] = [0, 1, 2, 3, 4]
 
-/** The table could be read, but the bytes of this record are corrupt. No repair can bring them back. */
+/**
+ * Thrown if a table is readable but the bytes of the requested record are corrupt. Repairing the
+ * volume can't recover them.
+ */
 export class CorruptRecordError extends DpsError {}
 
+/** Finds and reads records in the table files of one volume, using a cached list of its tables. */
 export class TableReader {
   readonly #path: string
   readonly #open: OpenTables
   #list: Promise<Float64Array> | undefined
-  /** The result of `#list`, once it is known. */
+  /** The resolved value of `#list`, once it is available. */
   #listed: Float64Array | undefined
   #listedAtMs = 0
 
@@ -33,9 +42,13 @@ export class TableReader {
   }
 
   /**
-   * @param options.mayChange true while LevelDB adds and deletes tables
-   * @returns undefined if no table has the key. The caller must verify the bytes
-   * @throws DATA_LOSS if the record or the list of the tables is corrupt, and the errors of the file system
+   * Reads the value of a record from the tables. The caller must verify the bytes.
+   *
+   * @param options.mayChange true if LevelDB may be adding or deleting tables, in which case a
+   *   failed read is retried with a fresh table list
+   * @returns undefined if no table contains the key
+   * @throws DATA_LOSS if the record or the table list is corrupt. File system errors are passed
+   *   through
    */
   async read(
     key: Uint8Array,
@@ -55,7 +68,8 @@ export class TableReader {
       const value = await this.#open.use(file, async (table) => {
         const head = await table.readHead(key, sizeBytes)?.catch(() => undefined)
         const record = head && findRecord(head, key)
-        // A view would keep the neighbouring records in memory.
+        // Copy the record out of a shared buffer, because a view would keep its neighbours in
+        // memory.
         const isShared = head !== undefined && head.buffer.byteLength > head.length
         const found = record
           ? { value: isShared ? Buffer.from(record) : record }
@@ -72,9 +86,11 @@ export class TableReader {
   }
 
   /**
-   * Like {@link read}, but blocks the event loop, and only tries tables that are open.
+   * Reads a record synchronously, blocking the event loop. Only tables that are already open are
+   * tried.
    *
-   * @returns `'unlisted'` if the record is in none of the known tables, and undefined if {@link read} must decide
+   * @returns the value, `'unlisted'` if no known table covers the record, or undefined if the
+   *   caller must fall back to {@link read}
    */
   readSync(key: Uint8Array, sizeBytes: number): Uint8Array | 'unlisted' | undefined {
     if (this.#listed === undefined) return undefined
@@ -86,10 +102,10 @@ export class TableReader {
   }
 
   /**
-   * Reads a part of a value of at least 4 KiB. The bytes may be wrong.
+   * Reads a byte range of a value that is at least 4 KiB long. The bytes are not verified.
    *
-   * @param options.mayChange true while LevelDB adds and deletes tables
-   * @returns undefined if the value isn't in a table yet, or can't be read
+   * @param options.mayChange true if LevelDB may be adding or deleting tables
+   * @returns undefined if the value has not been flushed to a table yet or can't be read
    */
   async readPart(
     key: Uint8Array,
@@ -107,13 +123,16 @@ export class TableReader {
     return attempt().catch(() => undefined)
   }
 
-  /** Makes the next read list the tables again. */
+  /** Invalidates the cached table list, so that the next read reloads it. */
   outdate(): void {
     this.#list = undefined
     this.#listed = undefined
   }
 
-  /** Call it after tables were deleted: they free their space only when nobody has them open. */
+  /**
+   * Invalidates the table list and closes the open tables. Call it after tables were deleted,
+   * because their space is freed only once they are closed.
+   */
   async forget(): Promise<void> {
     this.outdate()
     await this.#open.close()
@@ -127,7 +146,10 @@ export class TableReader {
     return this.#filesIn(list, key)
   }
 
-  /** Mostly one. Tables overlap at their edges until LevelDB has merged them. */
+  /**
+   * Returns the tables whose range covers a key. There is usually one, but tables overlap at their
+   * edges until LevelDB has compacted them.
+   */
   #filesIn(list: Float64Array, key: Uint8Array): TableFile[] {
     const sequence = sequenceOfKey(key)
     const files: TableFile[] = []

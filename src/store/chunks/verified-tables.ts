@@ -1,9 +1,9 @@
 /**
- * Verifies the tables of a volume before LevelDB gets to read them.
+ * Verifies the tables of a volume before LevelDB reads them.
  *
- * Chunks are read without LevelDB, so it reads a table only to list keys, to delete them, or to merge tables that overlap.
- * A corrupt table could then hide keys, or end the process. A volume has up to 32 GiB, so only the tables that the next
- * operation can reach are verified.
+ * Chunks are read without LevelDB, so LevelDB reads a table only to list keys, delete keys, or
+ * compact overlapping tables. A corrupt table could then hide keys or crash the process. A volume
+ * holds up to 32 GiB, so only the tables that the next operation can touch are verified.
  */
 import { join } from 'node:path'
 import {
@@ -17,28 +17,40 @@ import {
 } from '../../leveldb/index.js'
 import { type SequenceRange, sequenceOfKey } from './keys.js'
 
-/** Long enough for a reclaim to list a range and then clear it, without reading its tables twice. */
+/**
+ * How long a table's verification stays valid. It is long enough for a reclaim to list and then
+ * clear a range without verifying its tables twice.
+ */
 const VALID_MS = 10 * 60_000
 
-/** The methods throw DATA_LOSS if a table or MANIFEST is corrupt or missing, and the errors of the file system. */
+/**
+ * Verifies the tables of one volume on demand and caches the results. Its methods throw DATA_LOSS
+ * if a table or MANIFEST is corrupt or missing, and pass other file system errors through.
+ */
 export class VerifiedTables {
   readonly #path: string
-  /** The monotonic times at which tables were verified, by their numbers. */
+  /** Monotonic time of each table's last verification, keyed by file number. */
   readonly #verifiedMs = new Map<number, number>()
-  /** The numbers of the tables that have failed, for the repair. */
+  /** File numbers of the tables that failed verification, which the next repair salvages. */
   readonly corrupt = new Set<number>()
 
   constructor(path: string) {
     this.#path = path
   }
 
-  /** Verifies what LevelDB may read on its own once it is open. The newest table may overlap the records in the log. */
+  /**
+   * Verifies the tables that LevelDB may read on its own once it is open. This includes the newest
+   * table, which may overlap the records in LevelDB's log.
+   */
   forOpening(tables: readonly ListedTable[]): Promise<void> {
     const [newest] = tables.toSorted((a, b) => Buffer.compare(b.last, a.last))
     return this.#verify([...mergeable(tables), ...(newest ? [newest] : [])])
   }
 
-  /** Verifies what LevelDB reads to list or compact a range. An iterator also stops at the next table of each level. */
+  /**
+   * Verifies the tables that LevelDB reads to list or compact a range. This includes the next table
+   * on each level, because an iterator also reads that one.
+   */
   async forRange({ from, to }: SequenceRange): Promise<void> {
     const tables = await this.#sorted()
     const later = tables.filter(({ first }) => sequenceOfKey(first) >= to)
@@ -49,7 +61,10 @@ export class VerifiedTables {
     await this.#verify([...mergeable(tables), ...within, ...next.values()])
   }
 
-  /** The end of the first table that has this sequence or a later one. Undefined if there is none. */
+  /**
+   * Returns the exclusive end of the first table that contains `sequence` or a higher sequence
+   * number, or undefined if there is no such table.
+   */
   async endOfTable(sequence: number): Promise<number | undefined> {
     const table = (await this.#sorted()).find(({ last }) => sequenceOfKey(last) >= sequence)
     return table && sequenceOfKey(table.last) + 1
@@ -71,7 +86,7 @@ export class VerifiedTables {
       const name = fileNameOf(number, 'ldb')
       const file = await read(join(this.#path, name)).catch(async (error) => {
         if (error.code !== 'ENOENT') throw error
-        // Otherwise LevelDB has merged it meanwhile.
+        // If MANIFEST no longer lists the table, LevelDB has compacted it in the meantime.
         if ((await listTables(this.#path)).has(number)) faults.push(`its file ${name} is missing`)
       })
       if (!file) continue
@@ -85,7 +100,10 @@ export class VerifiedTables {
   }
 }
 
-/** The tables that a background compaction may read. It only renames all others. */
+/**
+ * Returns the tables that a background compaction may read. It moves all other tables without
+ * reading them.
+ */
 function mergeable(tables: readonly ListedTable[]): ListedTable[] {
   return [...overlappingTables(tables), ...tables.filter(({ level }) => level === 0)]
 }

@@ -1,4 +1,7 @@
-/** One LevelDB database with a range of the chunk log. It can be read whether it is open or not. */
+/**
+ * A volume is one LevelDB database that holds a range of the chunk log. Its records can be read
+ * whether or not the database is open.
+ */
 import { existsSync } from 'node:fs'
 import { readdir, rename, rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
@@ -32,24 +35,37 @@ const NAME_DIGITS = 16
 interface Opened {
   db: LevelDb
   reads: ReturnType<typeof sharedReads>
-  /** The highest key when it was opened. Opening writes the logs as tables, so only higher keys can be in memory. */
+  /**
+   * The highest key at the time the volume was opened. Opening flushes the logs to tables, so only
+   * higher keys can be in the memtable.
+   */
   lastKey: Uint8Array | undefined
 }
 
+/** Opens, reads, repairs and deletes one volume of the chunk log. */
 export class Volume {
-  /** Its records have this sequence or a larger one, and a smaller one than the next volume. */
+  /**
+   * The first sequence number of the volume's range, which extends up to the start of the next
+   * volume.
+   */
   readonly first: number
   readonly path: string
-  /** Why the database as a whole can't be used: it is missing, or its repair has failed. The next start tries again. */
+  /**
+   * Set if the whole volume is unusable because it is missing or its repair failed. The next
+   * startup tries again.
+   */
   damage: DpsError | undefined
-  /** The size of its files while it is closed. Undefined: not measured. */
+  /**
+   * Size of the volume on disk, in bytes, while it is closed. Undefined if it has not been
+   * measured.
+   */
   closedBytes: number | undefined
   readonly verified: VerifiedTables
   readonly #tables: TableReader
   #opened: Opened | undefined
-  /** Reads through LevelDB, which closing waits for. */
+  /** Reads that are in progress through LevelDB. Closing waits for them. */
   readonly #reading = new Set<Promise<unknown>>()
-  /** Set while it is opened, closed or deleted. */
+  /** Set while the volume is being opened, closed, repaired or deleted. */
   #switching: Promise<unknown> | undefined
   #switches = 0
   #isDeleted = false
@@ -61,40 +77,57 @@ export class Volume {
     this.#tables = new TableReader(path, tables)
   }
 
+  /**
+   * Returns the path of a volume, whose folder is named after its zero-padded first sequence
+   * number.
+   */
   static pathOf(folder: string, first: number): string {
     return join(folder, String(first).padStart(NAME_DIGITS, '0'))
   }
 
-  /** The first sequences of the volumes in a folder, in ascending order. */
+  /** Returns the first sequence number of each volume in a folder, in ascending order. */
   static async list(folder: string): Promise<number[]> {
     const names = (await readdir(folder)).filter((name) => /^\d{16}$/.test(name))
     return names.map(Number).sort((a, b) => a - b)
   }
 
+  /** Whether the volume's LevelDB database is open. Reads work either way. */
   get isOpen(): boolean {
     return this.#opened !== undefined
   }
 
+  /**
+   * The volume's open LevelDB database.
+   *
+   * @throws UNAVAILABLE if the volume is closed
+   */
   get db(): LevelDb {
     if (this.#opened === undefined) throw new DpsError('UNAVAILABLE', `${this.path} is not open`)
     return this.#opened.db
   }
 
-  /** The highest key that it had when it was opened. Undefined if it had none, or is closed. */
+  /**
+   * The highest key at the time the volume was opened. Undefined if the volume was empty or is
+   * closed.
+   */
   get lastKey(): Uint8Array | undefined {
     return this.#opened?.lastKey
   }
 
-  /** Whether records with this sequence were written since it was opened. */
+  /**
+   * Checks whether a sequence number belongs to the range that was written after the volume was
+   * opened.
+   */
   isWrittenSinceOpen(sequence: number): boolean {
     const { lastKey } = this
     return this.isOpen && (lastKey === undefined || sequence > sequenceOfKey(lastKey))
   }
 
   /**
-   * Opening writes to the disk. Call this, {@link close}, {@link repair} and {@link delete} one after the other.
+   * Verifies and opens the database, which writes to the disk. Calls of this method, {@link close},
+   * {@link repair} and {@link delete} must not overlap.
    *
-   * @throws DATA_LOSS if it needs a repair, and the other errors of `levelError`
+   * @throws DATA_LOSS if the volume needs a repair, and the other errors described at `levelError`
    */
   async open(options: { tableBytes: number; createIfMissing: boolean }): Promise<void> {
     if (this.isOpen) return
@@ -103,7 +136,7 @@ export class Volume {
       levelDb(this.path, {
         writeBufferSize: tableBytes,
         maxFileSize: tableBytes,
-        // Large chunks are read without the cache, so it holds little worth keeping.
+        // Large chunks bypass the block cache, so a small cache is enough.
         cacheSize: 1024 * 1024,
         createIfMissing,
       })
@@ -126,6 +159,10 @@ export class Volume {
     })
   }
 
+  /**
+   * Closes the database after the reads in progress have finished. Does nothing if it is already
+   * closed.
+   */
   async close(): Promise<void> {
     const db = this.#opened?.db
     if (db === undefined) return
@@ -137,15 +174,15 @@ export class Volume {
   }
 
   /**
-   * Closes it, and saves all intact records of its corrupt files. See `repairLevel`.
+   * Closes the volume and salvages all intact records from its corrupt files. See `repairLevel`.
    *
-   * @returns the ranges in which records may be lost, or are back
+   * @returns the key ranges in which records may have been lost or recovered
    */
   async repair(locate: Locate): Promise<ChangedRange[]> {
     await this.close()
     const { corrupt } = this.verified
     return this.#switch(async () => {
-      // Windows renames no file that is open.
+      // Close the tables first, because Windows can't rename open files.
       await this.#tables.forget()
       const options = { corruptTables: [...corrupt], ...carvers(this.first, locate) }
       const changed = await repairLevel(this.path, options)
@@ -155,20 +192,24 @@ export class Volume {
     })
   }
 
-  /** Waits for the reads that LevelDB is doing now. */
+  /** Waits for the reads that are currently in progress through LevelDB. */
   async readsSettled(): Promise<void> {
     await Promise.allSettled(this.#reading)
   }
 
+  /**
+   * Closes the volume and deletes its folder. The folder is renamed first, so that a crash can't
+   * leave a partial volume.
+   */
   async delete(): Promise<void> {
     await this.close()
     await this.#switch(async () => {
-      // Windows renames no folder with open files.
+      // Close the tables first, because Windows can't rename a folder that contains open files.
       await this.#tables.forget()
       await rename(this.path, `${this.path}${DELETED}`)
       this.#isDeleted = true
     })
-    // What stays is deleted at the next start.
+    // Any leftovers are deleted at the next startup.
     await rm(`${this.path}${DELETED}`, { recursive: true, force: true }).catch(() => {})
   }
 
@@ -181,7 +222,10 @@ export class Volume {
     })
   }
 
-  /** Converts an error as `levelError` does, and notes it if the volume is damaged. */
+  /**
+   * Converts an error like `levelError`, and sets {@link damage} if the error means that the volume
+   * is corrupt or unreadable.
+   */
   noteFailure(error: unknown): DpsError {
     const found = isUnreadable(error)
       ? new DpsError('DATA_LOSS', `${this.path} can't be read: ${levelMessage(error)}`, {
@@ -193,22 +237,28 @@ export class Volume {
     return failure
   }
 
-  /** On a disk that isn't mounted, a missing file is no damage. */
+  /**
+   * Converts an error to UNAVAILABLE if the disk is not mounted, because a missing file then
+   * doesn't indicate corruption.
+   */
   #unlessAway(cause: DpsError): DpsError {
     if (existsSync(dirname(this.path))) return cause
     return new DpsError('UNAVAILABLE', `the disk of ${this.path} is missing`, { cause })
   }
 
   /**
-   * Reads a record from the tables. LevelDB is asked only for one that is newer than the list of tables.
+   * Reads a record directly from the tables. It falls back to LevelDB only for a record that is
+   * newer than the cached table list.
    *
-   * @throws DATA_LOSS for all that can't be read on a disk that is there, and LevelDB's own errors
+   * @throws DATA_LOSS if the record is unreadable although the disk is mounted. LevelDB's errors
+   *   are passed through
    */
   async read(key: Uint8Array, sizeBytes: number): Promise<Uint8Array | undefined> {
     for (;;) {
       while (this.#switching !== undefined) await this.#switching
       if (this.#isDeleted) return undefined
-      // If LevelDB has replaced tables meanwhile, a failure says nothing.
+      // If LevelDB replaces tables during the read, a failure is inconclusive and the read is
+      // retried.
       const switches = this.#switches
       try {
         const value = await this.#tables.read(key, sizeBytes, { mayChange: this.isOpen })
@@ -225,14 +275,17 @@ export class Volume {
     }
   }
 
-  /** Like {@link read}, but blocks the event loop. Undefined if that is not possible now. */
+  /**
+   * Reads a record synchronously, blocking the event loop. Returns undefined if the caller must
+   * fall back to {@link read}.
+   */
   readSync(key: Uint8Array, sizeBytes: number): Uint8Array | undefined {
     const found = this.#tables.readSync(key, sizeBytes)
     if (found !== 'unlisted') return found
     return this.isWrittenSinceOpen(sequenceOfKey(key)) ? this.db.getSync(key) : undefined
   }
 
-  /** See {@link TableReader.readPart}. */
+  /** Reads a byte range of a record without verifying it. See {@link TableReader.readPart}. */
   readPart(
     key: Uint8Array,
     part: PartOfChunk & { valueBytes: number },
@@ -240,17 +293,26 @@ export class Volume {
     return this.#tables.readPart(key, part, { mayChange: this.isOpen })
   }
 
-  /** Call it after a flush, so that its records are read from their table. */
+  /**
+   * Invalidates the cached table list. Call it after a flush, so that the flushed records are read
+   * from their new table.
+   */
   noteNewTables(): void {
     this.#tables.outdate()
   }
 
-  /** Call it after a compaction, so that the deleted tables free their space. */
+  /**
+   * Closes the cached tables. Call it after a compaction, so that the space of the deleted tables
+   * is freed.
+   */
   forgetTables(): Promise<void> {
     return this.#tables.forget()
   }
 
-  /** The size of its files. Only the first call for a closed volume looks at each of them. */
+  /**
+   * Returns the size of the volume on disk, in bytes. For a closed volume, the files are measured
+   * once and the result is cached.
+   */
   async usedBytes(): Promise<number> {
     if (this.isOpen) return levelBytes(this.db, this.path)
     if (this.closedBytes !== undefined) return this.closedBytes

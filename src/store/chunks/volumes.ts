@@ -1,10 +1,20 @@
 /**
- * The folder `chunks/`: LevelDB databases of bounded size, each with a range of sequences. Only the last one takes
- * appends. The others stay closed, and are read from their tables. To list or delete its records, one of them at a time
- * is opened. See docs/decisions/0125-volumes.md.
+ * Manages the folder `chunks/`, which splits the chunk log into volumes: LevelDB databases of
+ * bounded size, each holding one range of sequence numbers. A single database doesn't scale to
+ * terabytes, because LevelDB lists its folder after every flush while holding its lock. See
+ * docs/decisions/0125-volumes.md.
  *
- * A volume with a corrupt or missing file is repaired as soon as LevelDB would have to open or read that file. It takes no
- * appends afterwards, because LevelDB would delete a missing table that returns while the volume is open.
+ * Only the last volume accepts appends and stays open. Opening a database writes to the disk, so
+ * the other volumes stay closed and are read directly from their tables. To list or delete records,
+ * they are opened one at a time and closed again shortly afterwards.
+ *
+ * A volume with a corrupt or missing file is repaired as soon as LevelDB would have to open or read
+ * that file. A repaired volume accepts no more appends, because LevelDB would delete a missing
+ * table that reappears while the volume is open.
+ *
+ * A volume that is missing or can't be repaired is marked as damaged, and nothing in it is deleted.
+ * The list of volumes is saved with each index checkpoint, so that startup notices a missing volume
+ * without opening any of the others.
  */
 import { mkdir } from 'node:fs/promises'
 import { DpsError, SerialQueue, syncFolder, toDpsError } from '../../base/index.js'
@@ -21,64 +31,97 @@ import { CHUNK_KEY_BYTES, type SequenceRange, sequenceKey, sequenceOfKey } from 
 import { CorruptRecordError } from './table-reader.js'
 import { Volume } from './volume.js'
 
-/** The range of sequences of one volume. It then has about 1,400 tables. */
+/**
+ * Size, in bytes, of one volume's range of sequence numbers. A full volume has about 1,400 tables.
+ */
 export const VOLUME_BYTES = 32 * 1024 ** 3
-/** For errors about a damaged volume. */
+/** Hint for errors that report a damaged volume. */
 export const REPAIR_HINT = 'stop the node, then run: dps-node verify --repair'
-/** An earlier volume stays open this long after its last use, because opening writes to the disk. */
+/**
+ * How long a volume other than the last one stays open after its last use. The delay avoids
+ * repeated opens, which write to the disk.
+ */
 const CLOSE_AFTER_MS = 2000
 const KEYS_AT_ONCE = 1000
-/** The first repair may only make MANIFEST readable, so that a second one follows for the tables. */
+/**
+ * Maximum number of consecutive repairs of a volume. The first may only fix MANIFEST, so a second
+ * one can be needed for the tables.
+ */
 const REPAIRS_MAX = 2
 const ONLY_KEYS = { values: false, fillCache: false }
 
 export interface VolumeSizes {
-  /** At most {@link VOLUME_BYTES}. It may differ between two starts. */
+  /**
+   * Size of a volume, in bytes. It must not exceed {@link VOLUME_BYTES}, and may change between
+   * restarts.
+   */
   volumeBytes: number
-  /** LevelDB's write buffer, which is also the size of a table. */
+  /** Size of LevelDB's write buffer, in bytes, which is also the size of a table. */
   tableBytes: number
 }
 
-/** What a start could only find out by looking into each volume, or not at all. */
+/**
+ * Volume metadata that is saved with each checkpoint, because startup would otherwise have to
+ * inspect every volume or could not know it at all.
+ */
 export interface VolumeNotes {
-  /** For each volume, its first sequence and the bytes of its files. 0 bytes: not known. */
+  /**
+   * The first sequence number and the size on disk, in bytes, of each volume. A size of 0 means
+   * unknown.
+   */
   sizes: [number, number][]
-  /** The first sequences of the damaged ones. */
+  /** The first sequence number of each damaged volume. */
   damaged: number[]
 }
 
 export interface VolumesStart {
-  /** From the last checkpoint. A volume that is noted and absent counts as damaged. */
+  /**
+   * The volume metadata from the last checkpoint. A volume that is listed there but missing from
+   * the disk counts as damaged.
+   */
   notes?: VolumeNotes | undefined
-  /** The range that was being cleared then. Its volumes may be absent. */
+  /**
+   * The range that was being cleared at the last checkpoint. Its volumes may legitimately be
+   * missing.
+   */
   clearing?: SequenceRange | undefined
 }
 
-/** Sequences whose records a repair may have lost, or found again. */
+/** A sequence range in which a repair may have lost or recovered records. */
 export interface RepairedRange extends SequenceRange {
   hasReturned: boolean
 }
 
-/** What the repair of a volume needs from the index. */
+/** The callbacks through which a volume repair interacts with the index. */
 export interface RepairHooks {
   locate: Locate
-  /** Must not wait for any use of the volumes. */
+  /**
+   * Called after a repair with the ranges that may have changed. It must not wait for any operation
+   * on the volumes.
+   */
   onRepaired(cause: DpsError, ranges: RepairedRange[]): void
 }
 
 export interface VolumesComponents extends RepairHooks {
-  /** Begins a new volume, so that the last one can be closed. */
+  /** Starts a new volume, so that the current last volume can be closed. */
   endLast(): Promise<void>
 }
 
+/**
+ * The ordered list of volumes on one disk. It maps sequence numbers to volumes, and opens and
+ * repairs them on demand.
+ */
 export class Volumes {
   readonly #components: VolumesComponents
   readonly #path: string
   readonly #layout: VolumeSizes
   readonly #tables = new OpenTables()
-  /** In ascending order. Replaced, never changed, so that loops may wait. */
+  /**
+   * The volumes in ascending order. The array is replaced instead of mutated, so that loops over it
+   * can safely `await`.
+   */
   #all: readonly Volume[] = []
-  /** All use of LevelDB, except reads and appends. */
+  /** Serialises all use of LevelDB other than reads and appends. */
   readonly #using = new SerialQueue()
   #closeTimer: NodeJS.Timeout | undefined
   #isClosed = false
@@ -89,30 +132,37 @@ export class Volumes {
     this.#layout = layout
   }
 
+  /** Path of the `chunks/` folder that contains the volumes. */
   get path(): string {
     return this.#path
   }
 
+  /** Size of a table, and of LevelDB's write buffer, in bytes. */
   get tableBytes(): number {
     return this.#layout.tableBytes
   }
 
-  /** The volume that takes appends. */
+  /** The newest volume, which receives all appends. */
   get last(): Volume {
     const last = this.#all.at(-1)
     if (last === undefined) throw new DpsError('UNAVAILABLE', `${this.#path} is not open`)
     return last
   }
 
-  /** The folder of {@link last}, also before it is open. */
+  /**
+   * Path of the {@link last} volume, or of the `chunks/` folder if the volumes have not been opened
+   * yet.
+   */
   get lastPath(): string {
     return this.#all.at(-1)?.path ?? this.#path
   }
 
+  /** The volumes that are unusable because they are missing or could not be repaired. */
   get damaged(): Volume[] {
     return this.#all.filter(({ damage }) => damage !== undefined)
   }
 
+  /** The volume sizes and the list of damaged volumes, to be saved with a checkpoint. */
   get notes(): VolumeNotes {
     return {
       sizes: this.#all.map(({ first, closedBytes = 0 }) => [first, closedBytes]),
@@ -121,9 +171,10 @@ export class Volumes {
   }
 
   /**
-   * Opens the last volume. If it is corrupt, a new one begins after all sequences that it may have.
+   * Lists the volumes and opens the last one. If it is corrupt, a new volume is started after the
+   * highest sequence number that it could contain.
    *
-   * @returns the last key, if the last volume has one
+   * @returns the highest key in the last volume, or undefined if that volume is empty
    */
   async open({ notes, clearing }: VolumesStart = {}): Promise<Uint8Array | undefined> {
     await mkdir(this.#path, { recursive: true })
@@ -148,7 +199,11 @@ export class Volumes {
     return this.last.lastKey
   }
 
-  /** @returns false if it is missing or corrupt */
+  /**
+   * Opens the last volume for appending.
+   *
+   * @returns false if the volume is missing or corrupt
+   */
   async #openLast(volume: Volume): Promise<boolean> {
     if (volume.damage !== undefined) return false
     try {
@@ -162,6 +217,7 @@ export class Volumes {
     }
   }
 
+  /** Waits for running operations, then closes all volumes and their cached tables. */
   async close(): Promise<void> {
     this.#isClosed = true
     clearTimeout(this.#closeTimer)
@@ -176,20 +232,23 @@ export class Volumes {
 
   async #create(first: number): Promise<void> {
     const volume = this.#volumeAt(first)
-    // Without its parents: the disk may have been unmounted.
+    // Don't create parent folders, because the disk may have been unmounted.
     await mkdir(volume.path)
     await syncFolder(this.#path)
     await volume.open({ ...this.#layout, createIfMissing: true })
     this.#all = [...this.#all, volume]
   }
 
-  /** The volume that has this sequence, if any has it. */
+  /** Returns the volume whose range contains a sequence number, if there is one. */
   of(sequence: number): Volume | undefined {
     if (this.#isClosed) throw closed()
     return this.#all.findLast(({ first }) => first <= sequence)
   }
 
-  /** Whether a record with this sequence needs a new volume. */
+  /**
+   * Checks whether a record with this sequence number must go into a new volume, because the last
+   * one is full or damaged.
+   */
   isBeyondLast(sequence: number): boolean {
     const { first, damage } = this.last
     return this.#startOf(sequence) > first || damage !== undefined
@@ -200,14 +259,17 @@ export class Volumes {
   }
 
   /**
-   * Begins a new volume. All records of the last one must be durable, and in its tables.
+   * Starts a new volume. All records in the current last volume must be durable and flushed to
+   * tables.
    *
-   * @param free sequences between its last record and the next one, which has the sequence `to`
+   * @param free the unused sequence numbers between the last record and the next one, whose
+   *   sequence number is `to`
    */
   async begin(free: SequenceRange): Promise<void> {
     const before = this.last
     await this.#create(Math.min(free.to, Math.max(free.from, this.#startOf(free.to))))
-    // Opening it once more shortens its MANIFEST, and empties its log. It can be read without that, too.
+    // Reopen the previous volume once to compact its MANIFEST and empty its log. Errors are
+    // ignored, because it is readable either way.
     const seal = async () => {
       await before.close()
       await this.#prepare(before)
@@ -218,8 +280,9 @@ export class Volumes {
   }
 
   /**
-   * Like {@link Volume.read}, but tries again after opening the volume. That repairs it, and turns a log into a table: a
-   * copy that was made while the volume was written has records in its log.
+   * Reads a record with {@link Volume.read}, and on failure opens the volume and retries. Opening
+   * repairs the volume and flushes its log to a table, which matters because a copy taken while the
+   * volume was being written still has records in its log.
    */
   async read(volume: Volume, key: Uint8Array, sizeBytes: number): Promise<Uint8Array | undefined> {
     const wasOpen = volume.isOpen
@@ -231,15 +294,17 @@ export class Volumes {
       if (!mayHelp || volume.damage !== undefined) throw error
     }
     const from = sequenceOfKey(key)
-    // If a full disk keeps it from opening, nothing is known about the record.
+    // If a full disk prevents the open, let that error propagate, because the record's state is
+    // then unknown.
     await this.#unlessDamaged(volume, async () => {}, { from, to: from + 1 })
     return volume.read(key, sizeBytes)
   }
 
   /**
-   * Runs `work` with the open database of a volume. Resolves with undefined if the volume was deleted.
+   * Opens a volume, repairing it if necessary, and runs `work` with its database. Resolves to
+   * undefined if the volume was deleted.
    *
-   * @param range the sequences whose tables `work` lets LevelDB read
+   * @param range the sequence range that `work` makes LevelDB read. Its tables are verified first
    */
   use<T>(
     volume: Volume,
@@ -253,7 +318,8 @@ export class Volumes {
         return await work(volume.db)
       } catch (error) {
         const failure = volume.noteFailure(error)
-        // After a failed write, LevelDB may confirm further ones and lose them.
+        // Close the volume, because after a failed write LevelDB may acknowledge later writes and
+        // then lose them.
         await this.#closeEarlier()
         throw failure
       } finally {
@@ -262,7 +328,7 @@ export class Volumes {
     })
   }
 
-  /** Opens a volume, and verifies the tables of a range. Repairs what is corrupt. */
+  /** Opens a volume and verifies the tables of a range, repairing the volume if it is corrupt. */
   async #prepare(volume: Volume, range?: SequenceRange): Promise<void> {
     for (let repairs = 0; ; repairs++) {
       if (this.#isClosed) throw closed()
@@ -309,12 +375,12 @@ export class Volumes {
     this.#closeTimer = setTimeout(close, CLOSE_AFTER_MS).unref()
   }
 
-  /** The parts of a range that are in damaged volumes. */
+  /** Returns the parts of a sequence range that lie in damaged volumes. */
   damagedWithin(range: SequenceRange): SequenceRange[] {
     return this.within(range).filter(({ volume }) => volume.damage !== undefined)
   }
 
-  /** The volumes that have sequences of a range, each with its own part of the range. */
+  /** Splits a sequence range by volume, and returns each part together with its volume. */
   within({ from, to }: SequenceRange): (SequenceRange & { volume: Volume })[] {
     return this.#all
       .map((volume, i) => ({
@@ -326,10 +392,12 @@ export class Volumes {
   }
 
   /**
-   * Lists the keys of the records in a range of a volume, without markers. Ends early if the volume is damaged.
+   * Yields batches of record keys in a range of one volume, skipping markers. Stops early if the
+   * volume is damaged.
    *
-   * @param options.trustsNewTables doesn't verify the tables that were written since the volume was opened. Nothing may be
-   * deleted because such a listing has left it out
+   * @param options.trustsNewTables skips verification of the tables that were written since the
+   *   volume was opened. Such a listing may be incomplete, so nothing may be deleted because it was
+   *   not listed
    */
   async *keys(
     volume: Volume,
@@ -338,7 +406,8 @@ export class Volumes {
   ): AsyncGenerator<Uint8Array[]> {
     while (from < to && volume.damage === undefined) {
       const isTrusted = trustsNewTables && volume.isWrittenSinceOpen(from)
-      // One table at a time, because the caller may need only the first keys. A corrupt MANIFEST shows in the next call.
+      // Verify one table at a time, because the caller may need only the first keys. A corrupt
+      // MANIFEST is detected by the next call.
       const tableEnd = isTrusted ? to : await volume.verified.endOfTable(from).catch(() => from + 1)
       const step = { from, to: Math.min(to, tableEnd ?? to) }
       const range = { ...ONLY_KEYS, gte: sequenceKey(step.from), lt: sequenceKey(step.to) }
@@ -352,7 +421,12 @@ export class Volumes {
     }
   }
 
-  /** Deletes an earlier volume whole if it has no record outside of this range. @returns whether it did */
+  /**
+   * Deletes a whole volume if all its records are within the given range. The last volume is never
+   * deleted.
+   *
+   * @returns whether the volume was deleted
+   */
   async deleteIfWithin(volume: Volume, { from, to }: SequenceRange): Promise<boolean> {
     if (volume === this.last) return false
     for (const outside of [
@@ -371,7 +445,10 @@ export class Volumes {
     return true
   }
 
-  /** Opens each volume, and repairs the corrupt ones. Files that earlier repairs have set aside are read once more. */
+  /**
+   * Opens every volume and repairs the corrupt ones. It also retries the files that earlier repairs
+   * set aside.
+   */
   async check(): Promise<void> {
     for (const volume of this.#all) {
       if (volume !== this.last && volume.damage === undefined) {
@@ -400,26 +477,26 @@ export class Volumes {
     })
   }
 
-  /** Deletes the corrupt files that the repairs of all volumes have kept. */
+  /** Deletes the corrupt files that repairs have set aside in any volume. */
   deleteLostFiles(): Promise<void> {
     return this.#using.run(async () => {
       for (const { path, damage } of this.#all) {
         await deleteLostFiles(path).catch((error) => {
-          // An unreadable volume must not block the erasing of chunks in all others.
+          // An unreadable volume must not prevent chunks from being erased in the other volumes.
           if (damage === undefined) throw error
         })
       }
     })
   }
 
-  /** Stops waiting for a volume whose folder is missing. */
+  /** Abandons a volume whose folder is missing by removing it from the list of volumes. */
   giveUp(volume: Volume): Promise<void> {
     return this.#using.run(async () => {
       this.#all = this.#all.filter((each) => each !== volume)
     })
   }
 
-  /** Looks at each file again, in case a noted size is wrong. */
+  /** Measures the size of every volume again, in case a cached size is wrong. */
   async measure(): Promise<void> {
     for (const volume of this.#all) {
       volume.closedBytes = undefined
@@ -427,7 +504,7 @@ export class Volumes {
     }
   }
 
-  /** The size of all files. */
+  /** Returns the total size of all volumes on disk, in bytes. */
   async usedBytes(): Promise<number> {
     let bytes = 0
     for (const volume of this.#all) bytes += await volume.usedBytes()

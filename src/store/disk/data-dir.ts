@@ -1,4 +1,17 @@
-/** A node's data directory: its layout, its format version, and a lock against a second process. */
+/**
+ * Manages a node's data directory: its layout, its format version, and the lock that keeps out a
+ * second process.
+ *
+ * The file `version.json` identifies a folder as a data directory, and records its format and
+ * feature level. Opening checks the format and the underlying pool before it writes anything, so a
+ * directory from an incompatible build, or one with a missing disk, is left untouched. It then
+ * takes the lock and probes the file system.
+ *
+ * A new data directory is created only in a folder that has no unrelated files. If data exists but
+ * the version file is missing, the directory is reported as corrupt instead of being initialised
+ * again. For the same reason, erasing deletes the version file after all other data, so that an
+ * interrupted erase can be run again.
+ */
 import { chmod, mkdir, readdir, rm, stat } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
 import {
@@ -23,42 +36,54 @@ import { makePrivate } from './private-folder.js'
 
 const EXIT_NO_DATA_DIR = 10
 
-/** The absolute paths of the files and folders in a data directory. See docs/internals/formats.md#data-directory. */
+/**
+ * The absolute paths of the files and folders in a data directory. See
+ * docs/internals/formats.md#data-directory.
+ */
 export interface DataDirPaths {
   root: string
   config: string
   version: string
   lock: string
   identity: string
-  /** Exists while a node runs: the address and the token of its API. Only the owner can read it. */
+  /**
+   * File with the address and token of the node's API. It exists only while the node is running,
+   * and only its owner can read it.
+   */
   api: string
   disk: string
-  /** Lists the disks of the node if it has others than `disk`. */
+  /** File that lists the node's disks. It exists only if the node has disks other than `disk`. */
   disks: string
-  /** Lists the disks that have members of their own. `reset` of release 0.2.0 also deletes a file with this name. */
+  /**
+   * File that lists the protected disks, each of which runs its own cluster member. `reset` in
+   * release 0.2.0 also deletes a file with this name.
+   */
   protectedDisks: string
   meta: string
   dht: string
-  /** This node's replica of its cluster's metadata. */
+  /** Folder with this node's replica of the cluster metadata. */
   raft: string
-  /** The keys with which the stored history is encrypted. */
+  /** File with the keys that encrypt the stored history. */
   historyKeys: string
-  /** The indexes of vaults. They are caches. */
+  /** Folder with the vault indexes, which are only caches. */
   vaults: string
-  /** Logs of the folders at which the cluster is mounted. */
+  /** Folder with the log files of this node's mount points. */
   mounts: string
-  /** The audit log of this node. */
+  /** Folder with this node's audit log. */
   audit: string
 }
 
 /** A data directory that this process has locked. */
 export class DataDir {
   readonly paths: DataDirPaths
-  /** For the log, if `version.json` or its copy was corrupt. */
+  /** A warning to log if `version.json` or its copy was corrupt. */
   readonly warning: string | undefined
-  /** A warning if the file system can't keep the directory from other users. */
+  /** A warning if the directory can't be made private, so that other users can access it. */
   readonly exposure: DpsError | undefined
-  /** Set if the directory is on a file system that can lose a part, such as a pool. */
+  /**
+   * The guard for a directory on a file system that can lose some of its disks, such as a pool.
+   * Undefined on other file systems.
+   */
   readonly pool: PoolGuard | undefined
   readonly #lock: LockFile
 
@@ -74,6 +99,10 @@ export class DataDir {
     this.#lock = lock
   }
 
+  /**
+   * Returns the absolute paths of the files and folders in a data directory, without accessing the
+   * disk.
+   */
   static pathsOf(path: string): DataDirPaths {
     const root = resolve(path)
     return {
@@ -96,18 +125,21 @@ export class DataDir {
     }
   }
 
-  /** Whether there is a data directory, of any version. */
+  /** Checks whether a data directory of any format version exists at `path`. */
   static async exists(path: string): Promise<boolean> {
     return versionFileOf(path).exists()
   }
 
   /**
-   * Locks the directory for this process until {@link close}.
+   * Opens a data directory, creating it if requested, and locks it for this process until
+   * {@link close}.
    *
-   * @param options.acceptsLoss opens it even if a disk of its pool is missing
-   * @throws UNAVAILABLE when a disk of its pool is missing; FAILED_PRECONDITION when there is no data directory (exit 10), when another process
-   * uses it (exit 11), when it has another format, when the folder holds other files, or when its file system
-   * can't hold databases (in these cases nothing is touched); DATA_LOSS when its version file is corrupt and has no intact copy.
+   * @param options.acceptsLoss opens the directory even if a disk in its pool is missing
+   * @throws UNAVAILABLE if a disk in the directory's pool is missing
+   * @throws FAILED_PRECONDITION, without modifying anything, if there is no data directory (exit
+   *   code 10), another process is using it (exit code 11), it has a different format, the folder
+   *   contains unrelated files, or its file system can't hold databases
+   * @throws DATA_LOSS if the version file is corrupt and has no intact copy
    */
   static async open(
     path: string,
@@ -124,7 +156,7 @@ export class DataDir {
           hint: 'create one with: dps-node init',
         })
       }
-      // If the version file is missing but data exists, the directory is damaged, not new.
+      // If the version file is missing but data exists, the directory is corrupt, not new.
       if (hasLostFiles || (await stat(paths.disk).catch(() => undefined))) {
         throw new DpsError(
           'DATA_LOSS',
@@ -154,10 +186,10 @@ export class DataDir {
   }
 
   /**
-   * Checks the format version and the feature level without changing anything. It also reads the marker of the disk, in case the version file
-   * was lost or edited.
+   * Checks, without modifying anything, that this build supports the directory's format version and
+   * feature level. It also checks the disk marker, in case the version file was lost or edited.
    *
-   * @param path a data directory, or a single disk
+   * @param path a data directory or a single disk
    * @throws FAILED_PRECONDITION with the reason OTHER_FORMAT
    */
   static async checkFormat(path: string): Promise<void> {
@@ -170,39 +202,54 @@ export class DataDir {
     await checkDiskFormat(root)
   }
 
-  /** Checks without changing anything that no disk of the directory's pool is missing. @throws as `PoolGuard.inspect` */
+  /**
+   * Checks, without modifying anything, that no disk in the directory's pool is missing.
+   *
+   * @throws the same errors as `PoolGuard.inspect`
+   */
   static async checkPool(path: string): Promise<void> {
     await inspectPool(DataDir.pathsOf(path), {})
   }
 
-  /** From now on, programs of a lower feature level refuse the directory. The level never falls. */
+  /**
+   * Raises the feature level in the version file, so that builds with a lower level refuse to open
+   * the directory. The level is never lowered.
+   */
   static async raiseLevel(path: string, level: number): Promise<void> {
     const { root } = DataDir.pathsOf(path)
     const { value } = await versionFileOf(root).read()
     if (checkVersionFile(value, root) < level) await writeVersion(root, level)
   }
 
-  /** Process id of another process that uses the directory. */
+  /**
+   * Returns the id of the process that has locked the directory, or undefined if no other process
+   * has.
+   */
   static processUsing(path: string): Promise<number | undefined> {
     return LockFile.holder(DataDir.pathsOf(path).lock)
   }
 
-  /** Whether the last process that used the directory was killed, or lost its power. */
+  /**
+   * Whether the previous process that used the directory exited uncleanly, because it was killed or
+   * lost power.
+   */
   get wasUnclean(): boolean {
     return this.#lock.wasLeft
   }
 
+  /** Stops the pool guard and releases the lock. */
   async close(): Promise<void> {
     await this.pool?.stop()
     await this.#lock.release()
   }
 
   /**
-   * Deletes the data that a node stored here. Settings stay, and so does the identity unless
-   * `identity` is set. Nothing else in the directory is touched. If it was interrupted, call it
-   * again.
+   * Deletes the data that a node has stored in the directory. The settings are kept, and so is the
+   * identity unless `identity` is true. Other files are left untouched. If it is interrupted, call
+   * it again.
    *
-   * @throws FAILED_PRECONDITION, when the directory has another format, or another process uses it (exit 11)
+   * @throws FAILED_PRECONDITION if the directory has a different format, or another process is
+   *   using it (exit code 11)
    */
   static async erase(path: string, { identity }: { identity: boolean }): Promise<void> {
     const paths = DataDir.pathsOf(path)
@@ -210,8 +257,8 @@ export class DataDir {
     const lock = await takeLock(paths)
     try {
       await eraseOtherDisks(paths)
-      // The version file is deleted last: without it, the rest would look like a damaged
-      // directory.
+      // Delete the version file last, because without it the remaining data would look like a
+      // corrupt directory.
       for (const data of [
         POOL_FOLDER,
         paths.disk,
@@ -228,9 +275,9 @@ export class DataDir {
         paths.version,
       ]) {
         const name = basename(data)
-        // In reverse order, so that `<name>.copy` is deleted before its file.
+        // Go in reverse order, so that `<name>.copy` is deleted before the original.
         for (const found of (await readdir(paths.root)).sort().reverse()) {
-          // Earlier states of a replica are stored beside it, as `raft.<something>`.
+          // Earlier states of a replica are stored next to it as `raft.<something>`.
           if (found !== name && !found.startsWith(`${name}.`)) continue
           await rm(join(paths.root, found), { recursive: true, force: true })
         }
@@ -244,8 +291,9 @@ export class DataDir {
 }
 
 /**
- * Names that a folder may contain and still become a data directory: a prepared `config.toml` or
- * identity, folders to sync, leftovers of an interrupted first start, and what a freshly formatted disk has.
+ * Matches the names that a folder may contain and still be initialised as a data directory: a
+ * prepared `config.toml` or identity, the sync configuration, leftovers from an interrupted first
+ * start, and `lost+found` on a freshly formatted disk.
  */
 const EXPECTED = /^(config\.toml|identity\.key|lock|sync|version\.json|lost\+found)(\.|$)/
 
@@ -255,7 +303,9 @@ function inspectPool({ root }: DataDirPaths, options: PoolOptions): Promise<Pool
   return PoolGuard.inspect({ folder: root, kind: DATA_DIRECTORY, dataDir: root, ...options })
 }
 
-/** A disk that isn't mounted keeps its files. */
+/**
+ * Erases the node's additional disks. Disks that are not mounted are skipped and keep their files.
+ */
 async function eraseOtherDisks({ root }: DataDirPaths): Promise<void> {
   for (const { id, path } of await otherDisks(root)) {
     if ((await diskIdOf(path)) === id) await eraseDisk(path)
@@ -289,7 +339,10 @@ async function makeRoot(path: string): Promise<void> {
   }
 }
 
-/** FAT and some network drives reject `chmod`, as does a folder of another user. `open` then reports that the directory is not private. */
+/**
+ * Ignores the errors that `chmod` returns on FAT, on some network drives, and for another user's
+ * folder, and rethrows all others. `open` later warns that the directory is not private.
+ */
 function unlessUnsupported(error: NodeJS.ErrnoException): void {
   if (!['EPERM', 'ENOSYS', 'ENOTSUP'].includes(error.code ?? '')) throw error
 }
@@ -299,11 +352,14 @@ const WHY_NO_FOLDER: Readonly<Record<string, string>> = {
   EEXIST: IN_THE_WAY,
   ENOTDIR: IN_THE_WAY,
   EROFS: 'its file system is read-only',
-  // The parents exist by then, so the file system itself refuses the folder.
+  // The parents exist at this point, so the file system itself is rejecting the folder.
   ENOENT: 'its file system allows no new folders',
 }
 
-/** Creates a folder and its parents. mkdir's `recursive` option is not used, because it has hung. */
+/**
+ * Creates a folder and its parents. It avoids mkdir's `recursive` option, which has been seen to
+ * hang.
+ */
 async function makeFolders(path: string, { again = false } = {}): Promise<void> {
   try {
     await mkdir(path, { mode: 0o700 })
@@ -323,7 +379,10 @@ async function isFolder(path: string): Promise<boolean> {
   )
 }
 
-/** Takes the lock. On a full disk it deletes the ballast file first, if there is one. */
+/**
+ * Acquires the directory's lock. If the disk is full, it shrinks or deletes the ballast file and
+ * retries.
+ */
 async function takeLock(paths: DataDirPaths): Promise<LockFile> {
   try {
     return await LockFile.take(paths.lock, paths.root)
@@ -348,13 +407,18 @@ function writeVersion(root: string, level?: number): Promise<void> {
   return versionFileOf(root).write(`${JSON.stringify(stamp)}\n`)
 }
 
-/** Creates or repairs the version file. @returns a warning if it was corrupt */
+/**
+ * Creates the version file, or repairs it from its copy.
+ *
+ * @returns a warning if the file or its copy was corrupt
+ */
 async function checkVersion(paths: DataDirPaths, create: boolean): Promise<string | undefined> {
   const file = versionFileOf(paths.root)
   const { value, isCorrupt, repair } = await file.read()
   if (value !== undefined) return await repair()
   if (isCorrupt || !create) throw file.corruptError(versionHint(paths))
-  // `reset --identity` of release 0.2.0 leaves the copy behind, which must not bring the old identity back.
+  // `reset --identity` in release 0.2.0 leaves the identity's copy behind. Delete it so that the
+  // old identity isn't restored.
   if (!(await stat(paths.identity).catch(() => undefined)))
     await rm(`${paths.identity}.copy`, { force: true })
   await writeVersion(paths.root)

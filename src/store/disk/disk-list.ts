@@ -1,8 +1,8 @@
 /**
- * The list of a node's disks, and the marker that identifies each of them.
+ * Manages the list of a node's disks, and the marker that identifies each disk.
  *
- * The marker is the file `disk.json` in the folder of a disk. A folder without the right marker is not this disk: it
- * isn't mounted, or was replaced. Then nothing is written there.
+ * The marker is the file `disk.json` in the disk's folder. If a folder doesn't have the expected
+ * marker, the disk is not mounted or has been replaced, and nothing is written there.
  */
 import { randomUUID } from 'node:crypto'
 import { readdir, rm } from 'node:fs/promises'
@@ -26,7 +26,10 @@ import { PROBE_FOLDER, probeFileSystem } from './file-system-probe.js'
 import { POOL_FOLDER } from './pool-guard.js'
 
 const MARKER = 'disk.json'
-/** The files of a disk. Everything else in its folder belongs to others. */
+/**
+ * Names of the files and folders that belong to a disk. Anything else in the disk's folder is not
+ * ours.
+ */
 const FILES = [
   POOL_FOLDER,
   'chunks',
@@ -39,16 +42,23 @@ const FILES = [
   `${MARKER}.copy`,
   MARKER,
 ]
-/** What a newly formatted disk contains. */
+/**
+ * Names that a folder may contain and still be added as a disk: the disk's own files, and
+ * `lost+found` on a freshly formatted disk.
+ */
 const EXPECTED = ['lost+found', ...FILES]
 
 export interface DiskMarker {
   id: string
-  /** The node that uses the disk. Missing for the disk in a data directory. */
+  /** Peer id of the node that uses the disk. Absent for the disk inside a data directory. */
   peerId?: string
   clusterId?: string
 }
 
+/**
+ * The persistent list of a node's disks, stored in `disks.json`. By default it contains only the
+ * disk inside the data directory.
+ */
 export class DiskList {
   readonly #file: DiskListFile
   readonly #root: string
@@ -61,10 +71,12 @@ export class DiskList {
   }
 
   /**
-   * Reads the list without changing anything.
+   * Loads the list from disk without modifying any files.
    *
-   * @returns a function that repairs the file or its copy, and returns a warning if one of them was corrupt
-   * @throws DATA_LOSS if both are corrupt, FAILED_PRECONDITION if the list has another format
+   * @returns a function that repairs the file or its copy, and returns a warning if either was
+   *   corrupt
+   * @throws DATA_LOSS if both are corrupt, or FAILED_PRECONDITION if the list has a different
+   *   format
    */
   async load(): Promise<() => Promise<string | undefined>> {
     const { disks, repair } = await readDiskList(this.#file)
@@ -72,6 +84,10 @@ export class DiskList {
     return repair
   }
 
+  /**
+   * Writes the list to disk, or removes the file if the only disk is the one inside the data
+   * directory.
+   */
   async save(): Promise<void> {
     const [first, second] = this.disks
     if (first !== undefined && isOwn(first) && second === undefined) {
@@ -82,27 +98,43 @@ export class DiskList {
     await this.#file.write(`${text}\n`)
   }
 
+  /**
+   * Returns the absolute path of a listed disk. Relative paths are resolved against the data
+   * directory.
+   */
   pathOf({ path }: ListedDisk): string {
     return resolve(this.#root, path)
   }
 
-  /** On Windows, the case of the path doesn't matter. */
+  /**
+   * Checks whether a listed disk is located at `path`. On Windows, the comparison is
+   * case-insensitive.
+   */
   isAt(disk: ListedDisk, path: string): boolean {
     return relative(this.pathOf(disk), path) === ''
   }
 }
 
-/** Whether the disk is in the data directory. It is created again if its folder is empty. */
+/**
+ * Checks whether a disk is the one inside the data directory. That disk is recreated if its folder
+ * is empty.
+ */
 export function isOwn({ path }: ListedDisk): boolean {
   return !isAbsolute(path)
 }
 
-/** The id in the folder's `disk.json`. Undefined if the folder is not a disk, or can't be read. */
+/**
+ * Returns the disk id from a folder's `disk.json`, or undefined if the folder is not a disk or
+ * can't be read.
+ */
 export async function diskIdOf(folder: string): Promise<string | undefined> {
   return (await readMarker(folder))?.id
 }
 
-/** Returns the `disk.json` of a folder. A marker of another format may be missing all fields but its stamp. */
+/**
+ * Returns a handle to a folder's `disk.json` and its copy. A marker in a different format may have
+ * no fields other than its format stamp.
+ */
 export function markerFileOf(folder: string): MirroredFile<FormatStamp & DiskMarker> {
   return new MirroredFile(join(folder, MARKER), (bytes) => {
     const stamp = parseStamp(bytes.toString())
@@ -112,7 +144,7 @@ export function markerFileOf(folder: string): MirroredFile<FormatStamp & DiskMar
   })
 }
 
-/** Returns undefined if the folder has no readable marker. */
+/** Reads the disk marker in a folder. Returns undefined if the marker is missing or unreadable. */
 export async function readMarker(folder: string): Promise<(FormatStamp & DiskMarker) | undefined> {
   const found = await markerFileOf(folder)
     .read()
@@ -120,11 +152,15 @@ export async function readMarker(folder: string): Promise<(FormatStamp & DiskMar
   return found?.value
 }
 
+/** Writes `disk.json` and its copy to a folder, stamped with the current data format. */
 export function writeMarker(folder: string, marker: DiskMarker): Promise<void> {
   return markerFileOf(folder).write(`${JSON.stringify({ ...OWN_STAMP, ...marker })}\n`)
 }
 
-/** Returns the DATA_LOSS error for a disk without a usable marker. Its hint writes `marker`. */
+/**
+ * Creates the DATA_LOSS error for a disk that has no usable marker. The hint contains a command
+ * that recreates the file from `marker`.
+ */
 export function lostMarkerError(folder: string, marker: DiskMarker): DpsError {
   const path = join(folder, MARKER)
   const command = writeCommand(path, JSON.stringify({ format: FORMAT, ...marker }))
@@ -133,7 +169,12 @@ export function lostMarkerError(folder: string, marker: DiskMarker): DpsError {
   })
 }
 
-/** A folder without a readable marker passes. @throws FAILED_PRECONDITION with the reason OTHER_FORMAT */
+/**
+ * Checks that a disk has the data format of this build. A folder without a readable marker passes
+ * the check.
+ *
+ * @throws FAILED_PRECONDITION with the reason OTHER_FORMAT
+ */
 export async function checkDiskFormat(folder: string): Promise<void> {
   const stamp = await readMarker(folder)
   if (stamp === undefined || stamp.format === FORMAT) return
@@ -144,9 +185,11 @@ export async function checkDiskFormat(folder: string): Promise<void> {
 }
 
 /**
- * Makes an empty folder a disk of this node. A folder that was one before keeps its chunks.
+ * Initialises an empty folder as a disk of this node and returns its marker. A folder that was
+ * previously a disk of this node keeps its id and chunks.
  *
- * @throws FAILED_PRECONDITION if the folder contains anything else, or its file system can't hold databases
+ * @throws FAILED_PRECONDITION if the folder contains anything else, or its file system can't hold
+ *   databases
  */
 export async function markDisk(folder: string, owner: Omit<DiskMarker, 'id'>): Promise<DiskMarker> {
   const names = await readdir(folder).catch((cause: NodeJS.ErrnoException) => {
@@ -183,7 +226,7 @@ export async function markDisk(folder: string, owner: Omit<DiskMarker, 'id'>): P
   return marker
 }
 
-/** Deletes the files of a disk, the marker last. */
+/** Deletes all files that belong to a disk. The marker is deleted last. */
 export async function eraseDisk(folder: string): Promise<void> {
   await checkDiskFormat(folder)
   for (const name of FILES) await rm(join(folder, name), { recursive: true, force: true })

@@ -1,4 +1,7 @@
-/** Watches the free disk space: puts leave a reserve, and a ballast file can be deleted in need. */
+/**
+ * Manages the free space of a disk. Puts must leave a reserve unused, and a ballast file holds
+ * space that can be released when the disk is full.
+ */
 import { existsSync } from 'node:fs'
 import { open, rm, stat, truncate } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -6,43 +9,68 @@ import { DiskFullError, DpsError, diskScale, fileSystemSpace } from '../../base/
 import { fileBytes } from '../../leveldb/index.js'
 
 /**
- * Space that LevelDB may need besides the records: the logs of both memtables and their tables,
- * the copies of a reclaim, and the growth of the metadata.
+ * Free space, in bytes, reserved on a large disk for what LevelDB needs besides the records: the
+ * logs of both memtables and their tables, the copies made by a reclaim, and metadata growth.
  */
 const RESERVE_BYTES = 1024 * 1024 * 1024
-/** Together with the smallest ballast, this is enough to copy the live records of any region that is worth a reclaim. */
+/**
+ * Free space, in bytes, reserved on a small disk. Together with the smallest ballast, it is enough
+ * to copy the live records of any region that is worth reclaiming.
+ */
 const SMALL_RESERVE_BYTES = 32 * 1024 * 1024
 /**
- * Opening writes both log files of an interrupted run as tables: 64 MiB, plus those of the index.
+ * Size, in bytes, of the ballast file on a large disk. It covers opening after a crash, which
+ * flushes both log files to tables: 64 MiB, plus the logs of the index.
  */
 export const BALLAST_BYTES = 96 * 1024 * 1024
 /**
- * Delay before the ballast is written, so that a command which opens the store only briefly
- * writes none.
+ * Delay before the ballast file is written, so that commands that open the store only briefly don't
+ * write it.
  */
 const BALLAST_DELAY_MS = 10_000
-/** With less free space, another program can fill the disk during this delay, so the ballast is written at once. */
+/**
+ * Free space, in bytes, below which the ballast is written immediately, because another program
+ * could fill the disk during the delay.
+ */
 const BALLAST_AT_ONCE_BYTES = 1024 * 1024 * 1024
-/** With the smallest write buffers, this is enough to open the store and the cluster's metadata again. */
+/**
+ * Size, in bytes, of the ballast file on a small disk. With the smallest write buffers, it is
+ * enough to reopen the store and the cluster metadata.
+ */
 const SMALL_BALLAST_BYTES = 48 * 1024 * 1024
-/** Disks below this size get none, because it would leave no room for files. */
+/**
+ * Disk size, in bytes, below which no ballast file is created, because it would leave no space for
+ * files.
+ */
 const TINY_DISK_BYTES = 0.75 * BALLAST_BYTES
-/** A ballast file that was shrunk grows again within this time after there is room. */
+/** Interval at which a shrunken ballast file is grown again if there is enough free space. */
 const BALLAST_EVERY_MS = 60_000
-/** Opening writes the log files as tables, and needs this much besides. */
+/**
+ * Free space, in bytes, that opening needs in addition to the space for flushing the log files to
+ * tables.
+ */
 const OPENING_BYTES = 4 * 1024 * 1024
-/** With less free space, the databases may not be able to record that something is deleted. */
+/** Free space, in bytes, below which the databases may be unable to record a deletion. */
 export const TIGHT_BYTES = 16 * 1024 * 1024
-/** The cache leaves this share of the capacity for writes, because reads can fill a disk faster than garbage is collected. */
+/**
+ * Fraction of the capacity that cached chunks must leave free for writes, because reads can fill a
+ * disk faster than garbage collection frees it.
+ */
 const HEADROOM_SHARE = 0.25
 const HEADROOM_BYTES_MAX = 1024 * 1024 * 1024
 const CHECK_EVERY_BYTES = 32 * 1024 * 1024
 const CHECK_EVERY_MS = 500
 const USED_EVERY_MS = 2000
-/** Databases that were not written for this long have ended their compactions, so their size is measured only this often. */
+/**
+ * Measurement interval for idle databases. After this long without writes, their compactions have
+ * finished and their size is stable.
+ */
 const USED_IDLE_MS = 60_000
 
-/** What a disk of this size keeps back. The write buffers shrink by the same scale; see `memoryFor`. */
+/**
+ * Returns the reserve and the ballast size for a disk of the given size. The write buffers scale
+ * the same way; see `memoryFor`.
+ */
 function keptBack(diskBytes: number): { reserveBytes: number; ballastBytes: number } {
   const scaled = (small: number, large: number) =>
     small + Math.floor((diskScale(diskBytes) * (large - small)) / 2 ** 20) * 2 ** 20
@@ -52,7 +80,10 @@ function keptBack(diskBytes: number): { reserveBytes: number; ballastBytes: numb
   }
 }
 
-/** The size of the file system that has this path. Larger than any disk if it is not known. */
+/**
+ * Returns the total size, in bytes, of the file system that contains `path`. If the size is
+ * unknown, the result is larger than any disk.
+ */
 export function diskBytesOf(path: string): Promise<number> {
   return fileSystemSpace(path).then(
     ({ totalBytes }) => totalBytes,
@@ -61,9 +92,10 @@ export function diskBytesOf(path: string): Promise<number> {
 }
 
 /**
- * Returns the error for a folder whose file system doesn't report its size, and that has no capacity set.
+ * Creates the error for a folder that has no configured capacity and whose file system doesn't
+ * report its size.
  *
- * @param remedy how to set the capacity of this folder
+ * @param hint tells the user how to set the capacity of this folder
  */
 export function unknownSizeError(path: string, hint: string): DpsError {
   const what = `the free space in ${path} is not known, because its file system reports no usable size`
@@ -72,14 +104,21 @@ export function unknownSizeError(path: string, hint: string): DpsError {
 
 export interface DiskSpaceInit {
   path: string
-  /** Undefined: by the size of the disk. */
+  /**
+   * Free space, in bytes, that puts must leave unused. If undefined, it is derived from the size of
+   * the disk.
+   */
   reserveBytes: number | undefined
-  /** Largest total size of the chunks; 0: limited only by the disk. */
+  /** Maximum total size of the chunks, in bytes. 0 means that only the disk size limits it. */
   capacityBytes: number
-  /** The ballast is at most this large. */
+  /** Maximum size of the ballast file, in bytes. */
   ballastBytes: number
 }
 
+/**
+ * Tracks the free space of one disk, rejects writes that would exceed its capacity or use its
+ * reserve, and maintains its ballast file.
+ */
 export class DiskSpace {
   readonly #init: DiskSpaceInit
   #freeBytes = 0
@@ -93,13 +132,16 @@ export class DiskSpace {
   #writing: Promise<void> = Promise.resolve()
   #stopped = false
   #hadBallast = false
-  /** The full size of the ballast on this disk, as of the last call of {@link freeBytes}. */
+  /** Target size of the ballast file on this disk, as of the last call of {@link freeBytes}. */
   #ballastBytes = 0
-  /** The part of the ballast file that is missing. Puts leave this space, so that it can be written again. */
+  /**
+   * Number of bytes by which the ballast file is below its target size. Puts leave this much free,
+   * so that the file can be refilled.
+   */
   #owedBytes = 0
-  /** The free space that a running reclaim counts on. */
+  /** Free space, in bytes, that a running reclaim has reserved. */
   #heldBytes = 0
-  /** Bytes that wait for LevelDB, so that the file system doesn't know them yet. */
+  /** Bytes that are queued for LevelDB and not yet reflected in the file system's free space. */
   #queuedBytes = 0
   #sinceUsedBytes = 0
 
@@ -108,9 +150,10 @@ export class DiskSpace {
   }
 
   /**
-   * Checks that `bytes` more can be written.
-   * @param storedBytes returns the size of all chunks; called only when a capacity is set.
-   * @throws RESOURCE_EXHAUSTED when the write would exceed the capacity or use the reserve.
+   * Checks that there is enough space to write `bytes` more.
+   *
+   * @param storedBytes returns the total size of all chunks. It is called only if a capacity is set
+   * @throws RESOURCE_EXHAUSTED if the write would exceed the capacity or use the reserve
    */
   async checkSpace(
     bytes: number,
@@ -139,7 +182,7 @@ export class DiskSpace {
     const { reserveBytes } = this
     if (this.#freeBytes - this.#sinceCheckBytes >= reserveBytes + headroomOf(this.#diskBytes))
       return
-    // Forces a new measurement at the next call, so that space freed now is noticed at once.
+    // Force a new measurement on the next call, so that freed space is noticed immediately.
     this.#checkedAtMs = Number.NEGATIVE_INFINITY
     throw new DiskFullError(
       `the disk of ${path} is full: ${megabytes(this.#freeBytes)} free, of which ` +
@@ -148,23 +191,37 @@ export class DiskSpace {
     )
   }
 
-  /** True if neither the file system nor a capacity says how much fits, as of the last call of {@link freeBytes}. */
+  /**
+   * True if the file system doesn't report its size and no capacity is configured, as of the last
+   * call of {@link freeBytes}.
+   */
   get isUnmeasured(): boolean {
     return !this.#isSizeKnown && this.#init.capacityBytes === 0
   }
 
-  /** The free space that puts don't use, as of the last call of {@link freeBytes}. */
+  /**
+   * Free space, in bytes, that puts must leave unused, as of the last call of {@link freeBytes}.
+   */
   get reserveBytes(): number {
     const { reserveBytes = keptBack(this.#diskBytes).reserveBytes } = this.#init
     return Math.max(reserveBytes, this.#heldBytes) + this.#owedBytes
   }
 
-  /** Counts bytes as used while they wait for LevelDB. Call it with the negative number when they are written. */
+  /**
+   * Counts bytes as used while they are queued for LevelDB. Call it again with the negated number
+   * once they have been written.
+   */
   noteQueued(bytes: number): void {
     this.#queuedBytes += bytes
     this.#sinceUsedBytes += Math.max(0, -bytes)
   }
 
+  /**
+   * Measures and returns the file system's free space, in bytes, and refreshes the cached space
+   * figures.
+   *
+   * @throws UNAVAILABLE if the disk is missing or failing
+   */
   async freeBytes(): Promise<number> {
     const { path } = this.#init
     const queuedBytes = this.#queuedBytes
@@ -182,14 +239,17 @@ export class DiskSpace {
     return this.#freeBytes
   }
 
-  /** Call it when the files have become smaller. */
+  /** Invalidates the cached measurements. Call it after the database files have shrunk. */
   noteReclaim(): void {
     this.#writtenAtMs = performance.now()
     this.#checkedAtMs = Number.NEGATIVE_INFINITY
     this.#used = undefined
   }
 
-  /** The result of `measure`. It may be two seconds old, or a minute if nothing is written, and lack 1 % of the disk. */
+  /**
+   * Returns the cached result of `measure`. It can be up to two seconds old, or a minute old if the
+   * disk is idle, and can be too low by up to 1% of the disk size.
+   */
   async usedBytes(measure: () => Promise<number>): Promise<number> {
     const now = performance.now()
     const everyMs = now - this.#writtenAtMs > USED_IDLE_MS ? USED_IDLE_MS : USED_EVERY_MS
@@ -201,7 +261,10 @@ export class DiskSpace {
     return this.#used.bytes
   }
 
-  /** Whether the databases at these paths can be opened again. Shrinks the ballast file if that is needed. */
+  /**
+   * Checks whether there is enough free space to reopen the databases at these paths, shrinking the
+   * ballast file first if necessary.
+   */
   async makeRoomToReopen(paths: readonly string[]): Promise<boolean> {
     let bytes = OPENING_BYTES
     for (const path of paths) bytes += await fileBytes(path, (name) => name.endsWith('.log'))
@@ -209,21 +272,29 @@ export class DiskSpace {
     return (await this.freeBytes()) >= bytes
   }
 
-  /** Writes the ballast file in the background, whenever it is missing and there is enough free space. */
+  /**
+   * Starts a background task that writes the ballast file whenever it is missing or incomplete and
+   * there is enough free space.
+   */
   async keepBallast(): Promise<void> {
     const isTight = (await this.freeBytes()) < BALLAST_AT_ONCE_BYTES
     this.#writeBallastAfter(isTight ? 0 : BALLAST_DELAY_MS)
   }
 
-  /** Writes the missing part of the ballast file again, as far as there is room. Call it after work that may have used its space. Never fails. */
+  /**
+   * Grows the ballast file back towards its full size, as far as free space allows. Call it after
+   * work that may have used the ballast's space. Never rejects.
+   */
   async refillBallast(): Promise<void> {
     if (this.#hadBallast) await this.#writeBallastInTurn()
   }
 
   /**
-   * Runs work that counts on the free space. The ballast doesn't grow meanwhile, so `work` must not wait for that.
+   * Runs work that depends on the current free space. The ballast file is not refilled while it
+   * runs, so `work` must not wait for a refill.
    *
-   * @param work gets a function like {@link makeRoom}. Puts leave that much free until its next call
+   * @param work receives a function that acts like {@link makeRoom} and also reserves that much
+   *   space from puts until its next call
    */
   withoutRefill<T>(work: (hold: (bytes: number) => Promise<unknown>) => Promise<T>): Promise<T> {
     const hold = (bytes: number) => {
@@ -256,7 +327,7 @@ export class DiskSpace {
     const path = this.#ballastPath
     const sizeBytes = await this.#ballastSize()
     this.#hadBallast ||= sizeBytes > 0
-    // The disk may have been emptied or removed meanwhile.
+    // The disk may have been emptied or removed in the meantime.
     if (!existsSync(join(this.#init.path, 'chunks'))) return
     const freeBytes = await this.freeBytes()
     const bytes = Math.min(this.#ballastBytes - sizeBytes, freeBytes - this.#ballastBytes / 2)
@@ -277,12 +348,17 @@ export class DiskSpace {
     return (await stat(this.#ballastPath).catch(() => undefined))?.size ?? 0
   }
 
-  /** Shrinks the ballast file until so many bytes are free. By default it is deleted. @returns whether there is more space now */
+  /**
+   * Shrinks the ballast file until `neededBytes` are free. By default, the file is deleted.
+   *
+   * @returns whether any space was freed
+   */
   async makeRoom(neededBytes = Number.POSITIVE_INFINITY): Promise<boolean> {
     this.#checkedAtMs = Number.NEGATIVE_INFINITY
     return makeRoom(this.#init.path, neededBytes)
   }
 
+  /** Stops maintaining the ballast file, and waits for any write in progress. */
   async stop(): Promise<void> {
     this.#stopped = true
     clearTimeout(this.#ballast)
@@ -299,11 +375,11 @@ function ballastOf(diskPath: string): string {
 }
 
 /**
- * Shrinks the ballast file until so many bytes are free, or it is gone. The rest stays, because the program that has
- * filled the disk may take the new space too.
+ * Shrinks a disk's ballast file until `neededBytes` are free or the file is gone. It releases only
+ * what is needed, because the program that filled the disk may consume the freed space too.
  *
- * @param neededBytes by default enough to open all databases: the lock, `meta/` and the store
- * @returns whether there is more space now
+ * @param neededBytes defaults to enough space to take the lock and open `meta/` and the store
+ * @returns whether any space was freed
  */
 export async function makeRoom(diskPath: string, neededBytes = BALLAST_BYTES): Promise<boolean> {
   const path = ballastOf(diskPath)
@@ -312,7 +388,7 @@ export async function makeRoom(diskPath: string, neededBytes = BALLAST_BYTES): P
   const lackingBytes = neededBytes - space.freeBytes
   if (lackingBytes <= 0 || stats.size === 0) return false
   if (lackingBytes >= stats.size) await rm(path, { force: true })
-  // File systems that copy on write may need space even to shorten a file.
+  // Copy-on-write file systems may need free space even to truncate a file.
   else await truncate(path, stats.size - lackingBytes).catch(() => rm(path, { force: true }))
   return true
 }

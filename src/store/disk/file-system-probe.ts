@@ -1,11 +1,14 @@
 /**
- * Checks that a file system can hold a data directory or a disk, before anything is stored or opened there.
+ * Checks that a file system can hold a data directory or a disk before anything is stored or opened
+ * on it.
  *
- * The probe runs at every start, because nothing reliably shows that a mount has changed: the options of mergerfs, for
- * example, are not in the mount table. It refuses a folder only if it has proof that a feature is missing. A full,
- * read-only or failing disk passes, and is reported by the code that handles those cases.
+ * The probe runs at every startup, because there is no reliable way to detect that a mount has
+ * changed. For example, mergerfs options don't appear in the mount table. A folder is rejected only
+ * if the probe proves that a feature is missing. A full, read-only or failing disk passes, and is
+ * reported by the code that handles those cases.
  *
- * Hard links, symbolic links and stable inode numbers are not probed, because their users work without them.
+ * Hard links, symbolic links and stable inode numbers are not probed, because the code that uses
+ * them can work without them.
  */
 import { chmod, mkdir, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -13,18 +16,25 @@ import { DpsError, shellWord } from '../../base/index.js'
 import { remedyFor, tryLevel } from '../../leveldb/index.js'
 import { mountOf } from './mount-of.js'
 
-/** The folder in which the probe works. The name is fixed, so that the next probe removes what a crash has left. */
+/**
+ * Name of the probe's temporary folder. It is fixed, so that the next probe cleans up after a
+ * crash.
+ */
 export const PROBE_FOLDER = '.dps-probe'
 
 export interface ProbeResult {
-  /** A warning if the file system can't keep files from other users. Never set on Windows, where modes say nothing. */
+  /**
+   * A warning if the file system can't keep files private from other users. It is never set on
+   * Windows, where file modes are not meaningful.
+   */
   exposure: DpsError | undefined
 }
 
 /**
- * Probes the file system of a folder that no other process is using.
+ * Tests whether a folder's file system supports the databases and private permissions. No other
+ * process may be using the folder.
  *
- * @throws FAILED_PRECONDITION if it is missing a feature that the databases need
+ * @throws FAILED_PRECONDITION if the file system doesn't support a feature that the databases need
  */
 export async function probeFileSystem(folder: string): Promise<ProbeResult> {
   const probe = join(folder, PROBE_FOLDER)
@@ -49,7 +59,10 @@ export async function probeFileSystem(folder: string): Promise<ProbeResult> {
   }
 }
 
-/** Some file systems ignore the mode of a new folder, but obey `chmod`. */
+/**
+ * Checks whether a folder is still accessible to others after `chmod`. Some file systems ignore the
+ * mode of a new folder but honour `chmod`.
+ */
 async function staysOpen(probe: string): Promise<boolean> {
   await chmod(probe, 0o700).catch(() => {})
   return await isOpenToOthers(probe, 0o077)
@@ -71,7 +84,10 @@ async function exposureOf(folder: string): Promise<DpsError> {
   )
 }
 
-/** Returns a warning if a folder is still open to all users after `makePrivate`, because it belongs to another one. */
+/**
+ * Returns a warning if a folder is still accessible to all users after `makePrivate`, which happens
+ * when another user owns it.
+ */
 export async function exposureByOwner(folder: string): Promise<DpsError | undefined> {
   if (!(await isOpenToOthers(folder))) return undefined
   return new DpsError(

@@ -1,11 +1,11 @@
 /**
- * Ensures that only one process uses a data directory. LevelDB has locks of its own, but they are
- * lost when any code in the process opens and closes the lock file, and they don't say who holds
- * them.
+ * Ensures that only one process uses a data directory at a time. LevelDB has its own locks, but
+ * they are lost when any code in the process opens and closes the lock file, and they don't
+ * identify their holder.
  *
- * The file names the process that holds the lock. If that process is gone (or its id belongs to
- * another process by now), the lock is replaced. If two processes replace it at the same time,
- * only one of them can create the link, and the other one fails.
+ * The lock file identifies the process that holds the lock. If that process has exited, or its id
+ * has been reused by another process, the lock is stale and is replaced. If two processes race to
+ * replace it, only one can create the link, and the other fails.
  */
 import { closeSync, constants, openSync } from 'node:fs'
 import { type FileHandle, link, open, readFile, rename, rm, writeFile } from 'node:fs/promises'
@@ -16,19 +16,23 @@ const TRIES_MAX = 10
 
 interface Holder {
   pid: number
-  /** Start time of the process as the system reports it. Empty where the system doesn't. */
+  /**
+   * Start time of the process as reported by the operating system, or an empty string if it is not
+   * available.
+   */
   started: string
 }
 
 /**
- * Locks held by this process. The process id in the file can't tell two users in one process
- * apart.
+ * Paths of the locks that this process holds. The process id in the file can't distinguish two
+ * holders within the same process.
  */
 const held = new Set<string>()
 
+/** An exclusive lock between processes, backed by a file that contains the holder's process id. */
 export class LockFile {
   readonly #path: string
-  /** Whether the last process that held the lock ended without releasing it. */
+  /** Whether the previous holder exited without releasing the lock. */
   readonly wasLeft: boolean
   readonly #sign: FileHandle | undefined
   #released = false
@@ -39,7 +43,13 @@ export class LockFile {
     this.wasLeft = wasLeft
   }
 
-  /** @throws FAILED_PRECONDITION, exit 11, naming the process that holds the lock. */
+  /**
+   * Acquires the lock, replacing a stale one.
+   *
+   * @param what the name of the locked resource in the error message
+   * @throws FAILED_PRECONDITION (exit code 11) if the lock is held. The message identifies the
+   *   holder
+   */
   static async take(path: string, what: string): Promise<LockFile> {
     if (held.has(path)) throw inUse(what, process.pid)
     held.add(path)
@@ -55,14 +65,15 @@ export class LockFile {
   }
 
   /**
-   * Id of the living process that holds the lock; undefined when there is none, or when it is
-   * this process.
+   * Returns the id of the running process that holds the lock, or undefined if the lock is free or
+   * held by this process.
    */
   static async holder(path: string): Promise<number | undefined> {
     const holder = parse(await readFile(path, 'utf8').catch(() => ''))
     return holder !== undefined && holdsLock(path, holder) ? holder.pid : undefined
   }
 
+  /** Releases the lock and deletes its file. Idempotent. */
   async release(): Promise<void> {
     if (this.#released) return
     this.#released = true
@@ -72,20 +83,24 @@ export class LockFile {
   }
 }
 
-/** @returns true if it has replaced the lock of a process that doesn't exist any more */
+/**
+ * Creates the lock file for this process.
+ *
+ * @returns true if it replaced a stale lock
+ */
 async function take(path: string, what: string): Promise<boolean> {
   let wasLeft = false
   const mine = `${path}.${process.pid}`
   const self: Holder = { pid: process.pid, started: startTimeOf(process.pid) ?? '' }
   try {
     await writeFile(mine, `${JSON.stringify(self)}\n`, { mode: 0o600 }).catch(async (error) => {
-      // The disk may be full. Reading the lock needs no space, so a holder can still be reported.
+      // The disk may be full. Reading the lock needs no space, so the holder can still be reported.
       const holder = parse(await readFile(path, 'utf8').catch(() => ''))
       throw holder !== undefined && holdsLock(path, holder) ? inUse(what, holder.pid) : error
     })
     for (let tries = 0; tries < TRIES_MAX; tries++) {
       if (await linkOrCopy(mine, path)) return wasLeft
-      // A corrupt lock names no holder, and would otherwise block every start.
+      // Treat a corrupt lock file as stale, or it would block every startup.
       const text = await readFile(path, 'utf8').catch((error) =>
         isCorruptionError(error) ? '' : undefined,
       )
@@ -101,12 +116,16 @@ async function take(path: string, what: string): Promise<boolean> {
   throw inUse(what, undefined)
 }
 
-/** @returns false when the file exists already. */
+/**
+ * Creates `to` as a hard link to `from`, or as a copy if that fails.
+ *
+ * @returns false if `to` already exists
+ */
 async function linkOrCopy(from: string, to: string): Promise<boolean> {
   try {
     await link(from, to).catch(async (error: NodeJS.ErrnoException) => {
       if (error.code === 'EEXIST') throw error
-      // For file systems without hard links. The new file is empty for a moment.
+      // Fall back to a copy on file systems without hard links. The new file is briefly empty.
       await writeFile(to, await readFile(from), { flag: 'wx', mode: 0o600 })
     })
     return true
@@ -117,7 +136,8 @@ async function linkOrCopy(from: string, to: string): Promise<boolean> {
 }
 
 /**
- * Removes the stale lock. If another process has replaced it meanwhile, its new lock is put back.
+ * Removes a stale lock. If another process has replaced it in the meantime, that process's lock is
+ * restored.
  */
 async function removeStale(path: string, text: string): Promise<void> {
   const aside = `${path}.${process.pid}.stale`
@@ -131,13 +151,16 @@ async function removeStale(path: string, text: string): Promise<void> {
   await rm(aside, { force: true })
 }
 
-/** Flags of libuv for Windows, for which Node.js has no names: no sharing, and delete on close. */
+/**
+ * libuv open flags for Windows that Node.js doesn't export: exclusive access, and delete on close.
+ */
 const O_EXLOCK = 0x1000_0000
 const O_TEMPORARY = 0x40
 
 /**
- * Windows soon gives the id of a dead process to another one, and Node.js can't read start times there. So the holder
- * keeps a file open that nobody else can open meanwhile. The system closes and deletes it when the process ends.
+ * On Windows, opens a liveness file with exclusive access for as long as the lock is held. The
+ * system closes and deletes the file when the process exits. This is needed because Windows reuses
+ * process ids quickly and Node.js can't read process start times there.
  */
 async function openSignOfLife(path: string): Promise<FileHandle | undefined> {
   if (process.platform !== 'win32') return undefined
@@ -148,7 +171,7 @@ async function openSignOfLife(path: string): Promise<FileHandle | undefined> {
 function hasSignOfLife(path: string, pid: number): boolean {
   try {
     closeSync(openSync(`${path}.${pid}.alive`, 'r'))
-    // A power cut has left the file.
+    // The file could be opened, so it is a leftover from a power failure.
     return false
   } catch (error) {
     return (error as NodeJS.ErrnoException).code !== 'ENOENT'

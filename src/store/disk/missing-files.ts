@@ -1,16 +1,22 @@
-/** Finds the files that a data directory or a disk must have, judging by those that it does have. Changes nothing. */
+/**
+ * Detects missing files in a data directory or disk by inferring them from the files that are
+ * present. Nothing is modified.
+ */
 import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { missingLevelFiles } from '../../leveldb/index.js'
 
 export interface FolderKind {
-  /** The file that every such folder has. */
+  /** Name of the marker file that every folder of this kind contains. */
   marker: string
-  /** The entries whose loss would otherwise go unnoticed, or be repaired. */
+  /** Names of the files and folders whose loss would otherwise go unnoticed or trigger a repair. */
   essentials: readonly string[]
-  /** Matches the relative paths of the databases, except for caches and those that were set aside. */
+  /**
+   * Matches the relative paths of the databases, excluding caches and databases that were set
+   * aside.
+   */
   databases: RegExp
-  /** The folders that contain databases. */
+  /** Names of the subfolders that contain databases. */
   parents: readonly string[]
 }
 
@@ -28,7 +34,7 @@ export const DISK: FolderKind = {
   parents: ['chunks'],
 }
 
-/** Returns the names in a folder, or none if it doesn't exist. */
+/** Returns the names of the entries in a folder, or an empty list if the folder doesn't exist. */
 export function namesIn(folder: string): Promise<string[]> {
   return readdir(folder).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'ENOENT' && error.code !== 'ENOTDIR') throw error
@@ -37,9 +43,10 @@ export function namesIn(folder: string): Promise<string[]> {
 }
 
 /**
- * Returns the relative paths of the missing files. It can't find what has vanished without a trace, such as a whole database.
+ * Returns the relative paths of the files that are missing from a folder. It can't detect anything
+ * that vanished without a trace, such as a whole database.
  *
- * @param expected names that the folder is known to have had
+ * @param expected names that the folder is known to have contained
  */
 export async function missingFiles(
   folder: string,
@@ -47,7 +54,8 @@ export async function missingFiles(
   expected: readonly string[],
 ): Promise<string[]> {
   const names = await namesIn(folder)
-  // An identity may be prepared before the directory is created.
+  // An identity alone doesn't count as data, because it can be prepared before the directory is
+  // initialised.
   const hasData = kind.essentials.some((name) => name !== 'identity.key' && names.includes(name))
   const copied = [kind.marker, ...kind.essentials].filter((name) => names.includes(`${name}.copy`))
   const required = new Set([...expected, ...(hasData ? [kind.marker, ...copied] : [])])

@@ -1,15 +1,19 @@
 /**
- * Refuses a data directory or a disk while a disk of the pool below it is missing. A pool stays mounted then, and its
- * databases look corrupt. Repairing them would delete the files that the returning disk needs.
+ * Prevents a data directory or disk from being used while a disk in its underlying pool is missing.
+ * The pool stays mounted in that case, so the databases look corrupt, and repairing them would
+ * delete files that are needed once the missing disk returns.
  *
- * There are two kinds of evidence, and both pass a folder that was moved, copied or drained with all its files:
+ * The guard uses two kinds of evidence. Both accept a folder that was moved, copied or drained with
+ * all its files:
  *
- * - Each branch of mergerfs that has a part of the folder gets a witness, which is an empty file with a unique name. The
- *   record lists all witnesses, and is on every branch.
- * - Other files are missing, and the folder is on a pool, or on a file system that has shrunk or has no record.
+ * - Every mergerfs branch that holds part of the folder gets a witness: an empty file with a unique
+ *   name. A record that lists all witnesses is stored on every branch, so a missing witness reveals
+ *   a missing branch.
+ * - Other files are missing, and the folder is on a pool, or on a file system that has shrunk or
+ *   has no record.
  *
- * Nothing is recorded or refused on a local file system, so self-repair there needs no attention. See
- * docs/internals/corner-cases.md#pools-below-data-directories-and-disks.
+ * On a local file system, nothing is recorded or rejected, so automatic repair needs no user
+ * intervention there. See docs/internals/corner-cases.md#pools-below-data-directories-and-disks.
  */
 import { randomUUID } from 'node:crypto'
 import { mkdir, readFile, rm } from 'node:fs/promises'
@@ -26,34 +30,46 @@ import { guardDatabases } from '../../leveldb/index.js'
 import { type FolderKind, missingFiles, namesIn } from './missing-files.js'
 import { mountOf } from './mount-of.js'
 
-/** The folder with the record and the witnesses. */
+/** Name of the subfolder that contains the pool record and the witness files. */
 export const POOL_FOLDER = 'dps-pool'
 const RECORD = 'layout.json'
-/** The name is `<generation>.<id>.witness`. A new generation begins with a new folder, and when a loss is accepted. */
+/**
+ * Matches witness file names: `<generation>.<id>.witness`. A new generation starts when the folder
+ * is created and whenever a loss is accepted.
+ */
 const WITNESS = /^([\w-]+)\.[\w-]+\.witness$/
-/** Types in the mount table. The size of these pools may hide a loss, because it includes whatever is below an unmounted disk. */
+/**
+ * Matches the mount types of pool file systems. Their size can hide a missing disk, because it then
+ * includes the file system underneath that disk's mount point.
+ */
 const POOL_TYPE = /^fuse\.(mergerfs|shfs|unionfs|mhddfs)/
 
 interface PoolRecord {
   layout: DiskLayout
   witnesses: string[]
-  /** The {@link FolderKind.essentials} that the folder had. */
+  /** The {@link FolderKind.essentials} that were present when the record was written. */
   entries: string[]
-  /** The missing files whose loss was accepted, and that may not be repaired yet. */
+  /** Missing files whose loss the user has accepted, and that may not have been repaired yet. */
   accepted: string[]
 }
 
 export interface PoolGuardInit {
   folder: string
   kind: FolderKind
-  /** The data directory, for the hint. */
+  /** Path of the data directory, which is used in the error hint. */
   dataDir: string
-  /** A device has no `verify --repair`, so it gets another hint. */
+  /**
+   * True on a device, which has no `verify --repair` command and therefore gets a different hint.
+   */
   isDevice?: boolean
-  /** Accepts that the files that are missing now are gone for good. It doesn't cover later losses. */
+  /** Accepts the currently missing files as permanently lost. Later losses are not covered. */
   acceptsLoss?: boolean
 }
 
+/**
+ * Guards a folder on a pooled file system, and blocks opening or repairing its databases while part
+ * of the pool is missing.
+ */
 export class PoolGuard {
   readonly #init: PoolGuardInit
   readonly #path: string
@@ -70,13 +86,15 @@ export class PoolGuard {
   }
 
   /**
-   * Checks a folder without changing anything.
+   * Checks, without modifying anything, that no part of a folder is missing, and creates a guard
+   * for it.
    *
-   * @returns undefined if the folder needs no guard, because it is on a local file system
-   * @throws UNAVAILABLE if a part of it is missing, FAILED_PRECONDITION if it mixes two generations
+   * @returns undefined if the folder is on a local file system and needs no guard
+   * @throws UNAVAILABLE if part of the folder is missing, or FAILED_PRECONDITION if it mixes two
+   *   generations
    */
   static async inspect(init: PoolGuardInit): Promise<PoolGuard | undefined> {
-    // Other code reports a folder that can't be read.
+    // An unreadable folder is reported elsewhere.
     const names = await namesIn(join(init.folder, POOL_FOLDER)).catch(() => [])
     if (names.length === 0 && (await isLocal(init.folder))) return undefined
     const guard = new PoolGuard(init, await readRecord(join(init.folder, POOL_FOLDER, RECORD)))
@@ -88,7 +106,7 @@ export class PoolGuard {
     const { folder, acceptsLoss } = this.#init
     const layout = await readLayout(folder)
     const isPool = POOL_TYPE.test(await mountTypeOf(folder)) || layout.branches.length > 0
-    // A missing record may be on the missing disk.
+    // If the record is missing, it may be on the missing disk.
     const isSuspect = isPool || this.#record === undefined
     const missing = await this.#findMissing(layout, isSuspect)
     const unexpected = this.#unaccepted(missing)
@@ -98,12 +116,15 @@ export class PoolGuard {
     this.#accepted = missing
   }
 
-  /** A warning for the log if {@link inspect} has accepted a new loss. */
+  /** A warning to log if {@link inspect} accepted a new loss. */
   get warning(): string | undefined {
     return this.#warning
   }
 
-  /** Records the layout, and guards the databases until {@link stop}. Only the process that has locked the data directory may call it. */
+  /**
+   * Records the pool layout and guards the folder's databases until {@link stop}. Only the process
+   * that holds the data directory's lock may call it.
+   */
   async start(): Promise<void> {
     const { folder } = this.#init
     if (await isLocal(folder)) return await removeRecord(this.#path).catch(() => {})
@@ -111,7 +132,8 @@ export class PoolGuard {
       await removeRecord(this.#path)
       this.#record = undefined
     }
-    // A restore or a rebalance can leave a branch without a witness, although the layout is the same.
+    // Force the save, because a restore or rebalance can leave a branch without a witness even
+    // though the layout is unchanged.
     await this.#save(await readLayout(folder), { force: true })
     this.#release = guardDatabases(folder, async () => {
       const problem = await this.problem()
@@ -120,9 +142,10 @@ export class PoolGuard {
   }
 
   /**
-   * Checks a folder that is in use, and records the disks that it has spread to.
+   * Rechecks a folder that is in use, and records any additional disks that it has spread to.
    *
-   * @returns the error that {@link inspect} would throw. I/O errors are left to the code that handles failing disks
+   * @returns the error that {@link inspect} would throw, if any. I/O errors are ignored and left to
+   *   the code that handles failing disks
    */
   problem(): Promise<DpsError | undefined> {
     const check = async () => {
@@ -138,14 +161,21 @@ export class PoolGuard {
     )
   }
 
-  /** Records the layout once more, unless a part is missing. */
+  /**
+   * Stops guarding the databases. It first records the layout one last time, unless part of the
+   * folder is missing.
+   */
   async stop(): Promise<void> {
     await this.problem()
     this.#release?.()
     this.#release = undefined
   }
 
-  /** @param isSuspect searches the databases even if the layout has not shrunk */
+  /**
+   * Returns the relative paths of the missing witnesses and other missing files.
+   *
+   * @param isSuspect checks the databases for missing files even if the layout has not shrunk
+   */
   async #findMissing(layout: DiskLayout, isSuspect: boolean): Promise<string[]> {
     const { folder, kind } = this.#init
     const record = this.#record
@@ -154,7 +184,8 @@ export class PoolGuard {
     const witnesses = (record?.witnesses ?? [])
       .filter((name) => !present.includes(name))
       .map((name) => `${POOL_FOLDER}/${name}`)
-    // A disk that stays away is checked every few seconds, so that must be cheap.
+    // Return early, because a disk that stays missing is checked every few seconds and the check
+    // must be cheap.
     if (witnesses.length > 0 && !this.#init.acceptsLoss) return witnesses
     const hasShrunk = record !== undefined && hasLostPart(record.layout, layout)
     if (!hasShrunk && !isSuspect) return witnesses
@@ -166,7 +197,10 @@ export class PoolGuard {
     return missing.filter((path) => !this.#record?.accepted.includes(path))
   }
 
-  /** Unless forced, writes only if something has changed, so that idle disks can sleep. A full or read-only pool keeps its old record. */
+  /**
+   * Writes the witnesses and the record. Unless forced, it writes only if something has changed, so
+   * that idle disks can spin down. A full or read-only pool keeps its old record.
+   */
   async #save(layout: DiskLayout, { force = false } = {}): Promise<void> {
     const { folder, kind } = this.#init
     const names = await namesIn(folder)
@@ -181,7 +215,8 @@ export class PoolGuard {
     const branches = (await branchPathsOf(folder)).map((branch) => join(branch, POOL_FOLDER))
     const [witness] = await witnessesIn(this.#path)
     const generation = witness === undefined ? randomUUID() : generationOf(witness)
-    // A container sees the pool, but not its branches.
+    // Inside a container, the pool is visible but its branches are not, so fall back to the pool
+    // itself.
     const places = await whereItWorks(branches, (path) => addWitness(path, generation))
     if (places.length === 0)
       places.push(...(await whereItWorks([this.#path], (path) => addWitness(path, generation))))
@@ -221,7 +256,7 @@ async function mountTypeOf(folder: string): Promise<string> {
   return (await mountOf(folder).catch(() => undefined))?.type ?? ''
 }
 
-/** Returns undefined if the record is missing or corrupt. */
+/** Reads a pool record. Returns undefined if it is missing or corrupt. */
 async function readRecord(path: string): Promise<PoolRecord | undefined> {
   try {
     const record: PoolRecord = JSON.parse(await readFile(path, 'utf8'))
@@ -232,7 +267,10 @@ async function readRecord(path: string): Promise<PoolRecord | undefined> {
   }
 }
 
-/** Deletes the record before the witnesses, because a crash must not leave a list of witnesses that are gone. */
+/**
+ * Deletes the pool record and the witnesses. The record goes first, so that a crash can't leave a
+ * record that lists deleted witnesses.
+ */
 async function removeRecord(path: string): Promise<void> {
   await rm(join(path, RECORD), { force: true })
   await syncFolder(path).catch(() => {})
@@ -256,7 +294,7 @@ async function addWitness(path: string, generation: string): Promise<void> {
   await syncFolder(join(path, '..'))
 }
 
-/** Returns the paths for which the work has succeeded. */
+/** Runs `work` for each path, and returns the paths for which it succeeded. */
 async function whereItWorks(
   paths: string[],
   work: (path: string) => Promise<void>,

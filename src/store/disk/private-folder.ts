@@ -1,10 +1,12 @@
 import { chmod, stat } from 'node:fs/promises'
 
 /**
- * Closes a folder that is open to all users, as `mkdir` or a copy leaves it. Only the folder protects the files of
- * LevelDB. A folder that is shared only with a group stays as it is.
+ * Restricts a folder to its owner if it is accessible to all users, as it often is after `mkdir` or
+ * a copy. The folder's permissions are the only protection for LevelDB's files. A folder that is
+ * shared only with a group is left unchanged.
  *
- * It never fails: the folder may belong to root, or its file system may be read-only or have no permissions.
+ * Errors are ignored, because the folder may belong to root, or its file system may be read-only or
+ * not support permissions.
  */
 export async function makePrivate(folder: string): Promise<void> {
   try {

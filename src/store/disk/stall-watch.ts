@@ -1,35 +1,50 @@
-/** Notices a disk that hangs: its operations neither succeed nor fail. */
+/** Detects a hung disk, whose operations neither succeed nor fail. */
 import { statfs, unlink } from 'node:fs/promises'
 import { join } from 'node:path'
 import { DpsError, type MonotonicClock, systemClock, withoutPauses } from '../../base/index.js'
 
 export interface StallWatchInit {
-  /** A folder on the disk. */
+  /** Path of any folder on the disk to watch. */
   path: string
-  /** An operation that runs for this many milliseconds counts as hanging. @default 30_000 */
+  /**
+   * Time, in milliseconds, after which a pending operation counts as hung.
+   * @default 30_000
+   */
   hangAfterMs?: number | undefined
   clock?: MonotonicClock
 }
 
-/** Longer than a sleeping drive needs to spin up, and than a slow one needs to sync a full buffer. */
+/**
+ * Default hang timeout. It is longer than a sleeping drive needs to spin up or a slow drive needs
+ * to sync a full buffer.
+ */
 const HANG_AFTER_MS = 30_000
 
+/**
+ * Tracks the pending operations on one disk, and reports the disk as hung if the oldest one exceeds
+ * a timeout.
+ */
 export class StallWatch {
   readonly #path: string
   readonly hangAfterMs: number
   readonly #clock: MonotonicClock
-  /** The oldest first. */
+  /** The pending operations, oldest first. */
   readonly #running = new Set<{ sinceMs: number }>()
   #probing: Promise<void> | undefined
 
   constructor({ path, hangAfterMs = HANG_AFTER_MS, clock = systemClock }: StallWatchInit) {
     this.#path = path
     this.hangAfterMs = hangAfterMs
-    // A process that was paused has had no chance to see the end of its operations.
+    // Exclude time during which the process was paused, because it could not have seen its
+    // operations complete.
     this.#clock = withoutPauses(clock, hangAfterMs / 3)
   }
 
-  /** Watches an operation on the disk until it ends. @returns the same promise */
+  /**
+   * Tracks a disk operation until it settles.
+   *
+   * @returns the same promise
+   */
   track<T>(work: Promise<T>): Promise<T> {
     const operation = { sinceMs: this.#clock.monotonicMs() }
     this.#running.add(operation)
@@ -39,11 +54,12 @@ export class StallWatch {
   }
 
   /**
-   * Asks the file system for an answer, so that a hang is also noticed while nothing is read or written. Only one probe
-   * runs at a time, because each one that hangs blocks a thread. Never rejects.
+   * Sends a request to the file system, so that a hang is detected even while nothing is being read
+   * or written. Only one probe runs at a time, because each hung probe blocks a thread. Never
+   * rejects.
    */
   probe(): Promise<void> {
-    // Removing a file that doesn't exist waits like every write, but doesn't wake a drive that sleeps.
+    // Unlinking a nonexistent file blocks like any write, but doesn't spin up a sleeping drive.
     const ask = () => Promise.allSettled([statfs(this.#path), unlink(join(this.#path, '.probe'))])
     this.#probing ??= this.track(ask()).then(() => {
       this.#probing = undefined
@@ -51,7 +67,10 @@ export class StallWatch {
     return this.#probing
   }
 
-  /** UNAVAILABLE while an operation hangs, otherwise undefined. Doesn't touch the disk. Call it every few seconds. */
+  /**
+   * Returns an UNAVAILABLE error while an operation is hung, and undefined otherwise. It doesn't
+   * access the disk. Call it every few seconds.
+   */
   problem(): DpsError | undefined {
     const [oldest] = this.#running
     const stalledMs = oldest === undefined ? 0 : this.#clock.monotonicMs() - oldest.sinceMs

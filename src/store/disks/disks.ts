@@ -1,8 +1,23 @@
 /**
- * Opens the disks of a node, and notices when one of them fails, is emptied, isn't mounted, or works again.
+ * Manages the disks of a node: opens them, joins them into one chunk store, and handles adding and
+ * retiring them.
  *
- * The node goes on with the other disks. If a disk stays away, its chunks count as lost, and the files that this node
- * must have are completed from other nodes.
+ * A background check reads each disk's marker every few seconds to detect a disk that has failed,
+ * hung, been emptied or been unmounted, and to reopen one that works again. The node continues with
+ * the remaining disks. A hung call blocks a thread, so a disk never has more than one check
+ * pending.
+ *
+ * If a disk was emptied or stays unavailable for a minute, its chunks count as lost. The loss is
+ * reported through `onLost`, so that the files this node must hold are completed from other nodes.
+ * The grace period allows for disks that are mounted shortly after the node starts.
+ *
+ * A new disk is added to the saved list before it receives any chunk, so that no chunk is ever on a
+ * disk that the next startup doesn't know about.
+ *
+ * Retiring a disk copies its chunks to the other disks in passes. The disk is erased only after a
+ * pass has read every chunk back from another disk, a separate index scan agrees, and no fault or
+ * late put has occurred since that pass started. Only one disk can be retired at a time, and a
+ * retirement doesn't survive a restart. See docs/internals/deletion.md.
  */
 import { stat } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
@@ -61,21 +76,39 @@ export interface DisksComponents {
 
 export interface DisksInit {
   paths: Pick<DataDirPaths, 'root' | 'disk' | 'disks'>
-  /** The node's peer id, for the hint that recreates a lost marker. */
+  /** The node's peer id, which is used in the hint for recreating a lost disk marker. */
   peerId?: string
-  /** Largest total size of the chunks in the data directory; 0: limited only by the disk. */
+  /**
+   * Maximum total size, in bytes, of the chunks in the data directory. 0 means that only the disk
+   * size limits it.
+   */
   capacityBytes: number
-  /** Undefined: by the size of each disk. */
+  /**
+   * Free space, in bytes, that puts must leave unused on each disk. If undefined, it is derived
+   * from the size of each disk.
+   */
   reserveBytes: number | undefined
   repair: boolean
-  /** `start` opens the disks even if disks of their pools are missing. Later attempts to open them don't. */
+  /**
+   * Makes `start` open the disks even if parts of their pools are missing. It doesn't apply to
+   * later attempts to open them.
+   */
   acceptsLoss?: boolean | undefined
   layout?: Partial<VolumeSizes> | undefined
-  /** Bytes that go to one disk before another is chosen. @default 64 MiB */
+  /**
+   * Number of bytes to write to one disk before choosing a disk again.
+   * @default 64 MiB
+   */
   runBytes?: number
-  /** A disk hangs if an operation takes this many milliseconds. @default 30_000 */
+  /**
+   * Time, in milliseconds, after which a pending operation marks its disk as hung.
+   * @default 30_000
+   */
   hangAfterMs?: number
-  /** Milliseconds between two checks of the disks. @default 5_000 */
+  /**
+   * Interval between disk checks, in milliseconds.
+   * @default 5_000
+   */
   checkMs?: number
 }
 
@@ -84,9 +117,9 @@ export interface DiskInfo extends DriveState {
   path: string
   usedBytes: number
   freeBytes: number
-  /** How much can still be stored. */
+  /** Number of bytes that can still be stored on the disk. */
   leftBytes: number
-  /** 0 if it is not known. */
+  /** Capacity of the disk in bytes, or 0 if it is unknown. */
   capacityBytes: number
   state: 'ok' | 'full' | 'failing' | 'missing' | 'retiring'
 }
@@ -100,40 +133,55 @@ interface Opened extends JoinedDisk, ProbeResult {
   leave(): void
 }
 
-/** The result of a check of a disk. */
+/** The result of polling a disk's marker. */
 interface DiskCheck {
-  /** The id in its marker. Undefined if it has none, or if a disk of its pool is missing. */
+  /**
+   * The id in the disk's marker. Undefined if there is no marker, or if part of the disk's pool is
+   * missing.
+   */
   id: string | undefined
 }
 
 interface Disk {
   listed: ListedDisk
   opened?: Opened | undefined
-  /** The reason why the disk isn't open. */
+  /** The error that explains why the disk is not open. */
   problem?: DpsError | undefined
   downSinceMs: number
   stalls: StallWatch
-  /** Set while a check waits for the disk. */
+  /** The pending check, while it is waiting for the disk to respond. */
   looking?: Promise<DiskCheck> | undefined
-  /** The last warning about its marker, so that one which can't be repaired isn't logged at every check. */
+  /**
+   * The last warning about the disk's marker, so that an unrepairable marker isn't logged on every
+   * check.
+   */
   markerWarning?: string | undefined
-  /** Set until the store of a broken disk is closed. That takes as long as the disk hangs. */
+  /**
+   * Set while the store of a failed disk is being closed, which can't finish as long as the disk is
+   * hung.
+   */
   closing?: Promise<void> | undefined
 }
 
 const CHECK_MS = 5_000
-/** A disk may be mounted a little later than the node starts. */
+/**
+ * How long a disk may be unavailable before its chunks count as lost. The delay allows for a disk
+ * that is mounted shortly after the node starts.
+ */
 const LOST_AFTER_MS = 60_000
-/** A disk with less space than this is shown as full. */
+/** Remaining space, in bytes, below which a disk is shown as full. */
 const FULL_BYTES = 4 * 1024 * 1024
-/** A pass copies, the next reads back. Further ones are for puts that were under way. */
+/**
+ * Maximum number of passes when retiring a disk. One pass copies the chunks and the next reads them
+ * back; additional passes handle puts that were in flight.
+ */
 const RETIRE_PASSES_MAX = 5
 const AWAIT_RETIRE = 'wait until this list no longer shows it as retiring: dps-node disk ls'
 
-/** The disks of a node, joined into one chunk store. */
+/** Manages the disks of a node and exposes them as a single chunk store. */
 export class Disks implements Part {
   readonly serviceId = 'store'
-  /** The chunks on all disks. */
+  /** The combined chunk store of all open disks. */
   readonly chunks: JoinedChunkStore
   readonly #components: DisksComponents
   readonly #init: DisksInit
@@ -142,10 +190,10 @@ export class Disks implements Part {
   readonly #changing = new SerialQueue()
   readonly #watcher: PacedWorker
   #disks: Disk[] = []
-  /** For the disk of the data directory, which has the metadata. */
+  /** Detects a hang of the disk that holds the data directory, and therefore the metadata. */
   readonly #rootStalls: StallWatch
   readonly #sensors = new DriveSensors()
-  /** How often a disk was closed because it had failed or vanished. */
+  /** Number of times that a disk was closed because it failed or disappeared. */
   #closings = 0
   #onLost: () => Promise<void> = async () => {}
 
@@ -169,7 +217,12 @@ export class Disks implements Part {
     this.#watcher = new PacedWorker(context, check, { name: 'disk-check', slowsWhenIdle: true })
   }
 
-  /** @throws the error of the first disk if none can be opened, FAILED_PRECONDITION if one has another format */
+  /**
+   * Loads the disk list and opens every available disk. Succeeds if at least one disk opens.
+   *
+   * @throws the first disk's error if none can be opened, or FAILED_PRECONDITION if a disk has a
+   *   different format
+   */
   async start(): Promise<void> {
     const repairList = await this.#list.load()
     for (const listed of this.#list.disks) await checkDiskFormat(this.#list.pathOf(listed))
@@ -182,6 +235,7 @@ export class Disks implements Part {
     throw this.#disks[0]?.problem ?? new DpsError('DATA_LOSS', 'the list of disks is empty')
   }
 
+  /** Stops the background checks and closes all disks. */
   async stop(): Promise<void> {
     await this.#watcher.stop()
     await this.#changing.close()
@@ -195,9 +249,9 @@ export class Disks implements Part {
   }
 
   /**
-   * Watches the disks from now on.
+   * Starts checking the disks in the background.
    *
-   * @param onLost called when chunks were lost with a disk. It is called again until it succeeds
+   * @param onLost called when a disk failure has lost chunks. It is retried until it succeeds
    */
   watch(onLost: () => Promise<void>): void {
     this.#onLost = onLost
@@ -205,8 +259,8 @@ export class Disks implements Part {
   }
 
   /**
-   * Whether all losses were reported to `onLost`. False while a disk is away or was emptied, and the files on it don't
-   * count as incomplete yet.
+   * Whether all chunk losses have been reported to `onLost`. It is false while a disk is
+   * unavailable or has been emptied, until its files have been marked as incomplete.
    */
   get areLossesReported(): boolean {
     return this.#disks.every(({ listed, opened }) =>
@@ -216,25 +270,31 @@ export class Disks implements Part {
     )
   }
 
-  /** Why disks can't be used now. */
+  /** Returns an error for each disk that is currently unusable. */
   problems(): DpsError[] {
     const found = this.#disks.flatMap(({ opened, problem, stalls }) => {
       return stalls.problem() ?? opened?.store.problem() ?? problem ?? []
     })
-    // Mostly the data directory is on one of the disks.
+    // The data directory is usually on one of the disks, so avoid reporting the same hang twice.
     const isNamed = this.#disks.some(({ listed, stalls }) => isOwn(listed) && stalls.problem())
     const ofRoot = isNamed ? undefined : this.#rootStalls.problem()
     return ofRoot === undefined ? found : [ofRoot, ...found]
   }
 
-  /** The limitations of the file systems of the disks that are open. */
+  /**
+   * Returns warnings about file system limitations of the open disks, such as missing permissions
+   * support or an unknown size.
+   */
   warnings(): DpsError[] {
     return this.#disks.flatMap((disk) =>
       [disk.opened?.exposure, this.#unknownSizeOf(disk)].filter((each) => each !== undefined),
     )
   }
 
-  /** Set if the node only seems to be full, because the size of none of its open disks is known. */
+  /**
+   * Returns an error if none of the open disks has a known size, in which case the node only
+   * appears to be full.
+   */
   unknownSize(): DpsError | undefined {
     const errors = [...this.#openDisks().keys()].map((disk) => this.#unknownSizeOf(disk))
     return errors.includes(undefined) ? undefined : errors[0]
@@ -249,28 +309,38 @@ export class Disks implements Part {
     return unknownSizeError(path, hint)
   }
 
-  /** The volumes that are damaged. Their disks work, and their chunks are fetched from other nodes. */
+  /**
+   * Returns an error for each corrupt volume. The affected disks keep working, and the volumes'
+   * chunks are fetched from other nodes.
+   */
   damagedVolumes(): DpsError[] {
     return this.#disks.flatMap(({ opened }) => opened?.store.damagedVolumes() ?? [])
   }
 
-  /** Whether a disk has a chunk that was found damaged. Another disk may have it again. */
+  /**
+   * Whether any open disk has a quarantined chunk. That chunk may already have been stored again on
+   * another disk.
+   */
   get hasQuarantined(): boolean {
     return this.#disks.some(({ opened }) => opened?.store.hasQuarantined)
   }
 
-  /** The ids of the disks that have a damaged volume. */
+  /** Returns the ids of the disks that have a corrupt volume. */
   damagedIds(): string[] {
     return this.#disks.flatMap(({ opened }) =>
       opened?.store.damagedVolumes().length ? opened.id : [],
     )
   }
 
-  /** Why bytes that should be erased are still on disks, or may be: nothing is erased on a disk that can't be used. */
+  /**
+   * Returns an error for each disk that still holds, or may still hold, data that should have been
+   * erased. Unusable disks are included, because nothing can be erased on them.
+   */
   unerased(): DpsError[] {
     return this.#disks.flatMap(({ listed, opened, problem }) => {
       if (opened === undefined) return problem ?? new DpsError('UNAVAILABLE', 'a disk is not open')
-      // A chunk that was read before its erasure may still be written to another disk.
+      // During a retirement, a chunk that was read before its erasure may still be copied to
+      // another disk.
       if (!opened.takesNew) {
         const what = `${this.#list.pathOf(listed)} is being retired`
         return new DpsError('UNAVAILABLE', what, { hint: AWAIT_RETIRE })
@@ -279,20 +349,27 @@ export class Disks implements Part {
     })
   }
 
-  /** The size of the files of all volumes on the disks that are open. */
+  /** Returns the total size, in bytes, of the volumes on all open disks. */
   async volumeBytes(): Promise<number> {
     let bytes = 0
     for (const { opened } of this.#disks) bytes += (await opened?.store.volumeBytes()) ?? 0
     return bytes
   }
 
-  /** True while a disk that is in use doesn't answer. Each call of the store or a database may then hang too. */
+  /**
+   * True while a disk that is in use is not responding. Any call to the store or a database may
+   * then hang too.
+   */
   get isHanging(): boolean {
     const used = this.#disks.filter(({ opened }) => opened !== undefined)
     const watches = [this.#rootStalls, ...used.map(({ stalls }) => stalls)]
     return watches.some((stalls) => stalls.problem() !== undefined)
   }
 
+  /**
+   * Returns the state, space usage and sensor readings of every listed disk, including missing and
+   * failing ones.
+   */
   async list(options: AbortOptions = {}): Promise<DiskInfo[]> {
     return Promise.all(
       this.#disks.map(async ({ listed, opened, problem, stalls }): Promise<DiskInfo> => {
@@ -321,11 +398,13 @@ export class Disks implements Part {
   }
 
   /**
-   * Adds an empty folder, or a disk that this node had before.
+   * Adds a disk to the node. The folder must be empty or have been a disk of this node before.
    *
-   * @throws ALREADY_EXISTS if it is a disk of this node, NOT_FOUND if the folder is missing, FAILED_PRECONDITION if it
-   * has other files, belongs to another node, or has no `capacityBytes` although its size is not known or it is on the
-   * device of another disk
+   * @throws ALREADY_EXISTS if the folder is already a disk of this node, or NOT_FOUND if it doesn't
+   *   exist
+   * @throws FAILED_PRECONDITION if the folder contains other files or belongs to another node, or
+   *   if `capacityBytes` is not given although the folder's size is unknown or it shares a device
+   *   with another disk
    */
   add(
     folder: string,
@@ -333,7 +412,8 @@ export class Disks implements Part {
   ): Promise<DiskInfo> {
     return this.#changing.run(async () => {
       const path = resolve(folder)
-      // A folder can have several paths, through symlinks or in another case.
+      // Also compare ids, because symlinks or a different letter case can give a folder several
+      // paths.
       const markedId = await diskIdOf(path)
       const isSame = ({ listed, opened }: Disk) =>
         this.#list.isAt(listed, path) || (opened !== undefined && opened.id === markedId)
@@ -349,7 +429,8 @@ export class Disks implements Part {
       const { id } = await markDisk(path, owner)
       const disk = this.#diskOf({ id, path, capacityBytes })
       this.chunks.hasSeveral = true
-      // Listed first, so that no chunk is ever on a disk that the next start doesn't know.
+      // Save the disk in the list first, so that no chunk is ever on a disk that the next startup
+      // doesn't know about.
       this.#disks.push(disk)
       try {
         await makeRoom(this.#init.paths.disk)
@@ -365,11 +446,15 @@ export class Disks implements Part {
   }
 
   /**
-   * Moves all chunks of a disk to the others, then removes it. Yields the bytes that were moved so far.
+   * Moves all chunks from a disk to the other disks, then erases and removes it. Yields progress
+   * with the number of bytes moved so far.
    *
-   * @param name the path of the disk, or the beginning of its id
-   * @throws NOT_FOUND, RESOURCE_EXHAUSTED if the other disks have too little space, FAILED_PRECONDITION if a chunk
-   * or its copy can't be read, or a disk is being retired already, INTERNAL if an assertion fails before the disk is erased
+   * @param name the path of the disk, or a prefix of its id
+   * @throws NOT_FOUND unless exactly one disk matches, or RESOURCE_EXHAUSTED if the other disks
+   *   don't have enough free space
+   * @throws FAILED_PRECONDITION if a chunk or its copy can't be read, or a disk is already being
+   *   retired
+   * @throws INTERNAL if a safety assertion fails before the disk is erased
    */
   async *retire(
     name: string,
@@ -381,7 +466,7 @@ export class Disks implements Part {
     if (opened === undefined) {
       if (mustBeOpen) throw goneMeanwhile(path, path)
       await this.#changing.run(async () => {
-        // Nobody would report it later, because the disk isn't listed any more.
+        // Report the loss now, because nothing would report it once the disk is no longer listed.
         if (!listed.isLost) await this.#onLost()
         await this.#remove(disk)
       })
@@ -392,11 +477,13 @@ export class Disks implements Part {
     }
     await this.#checkRoom(disk, opened, options)
     this.#refuseSecondRetire()
-    // Not stored: after a restart, the disk is used as before, until it is retired again.
+    // This flag is not persisted. After a restart, the disk is used normally until it is retired
+    // again.
     opened.takesNew = false
     let movedBytes = 0
     try {
-      // Waits for the puts that it has begun. A disk that can't sync may still be read.
+      // Wait for the puts in flight. Errors are ignored, because a disk that can't sync may still
+      // be readable.
       await opened.store.barrier(options).catch(() => options.signal?.throwIfAborted())
       for (let passes = 0; passes < RETIRE_PASSES_MAX && disk.opened === opened; passes++) {
         const before = { movedBytes, faults: this.#faults() }
@@ -406,9 +493,11 @@ export class Disks implements Part {
           movedBytes += bytes
           yield { path, movedBytes, isEmpty: false }
         }
-        // The last pass copies nothing: it has read each chunk from another disk.
+        // The final pass must copy nothing, which proves that every chunk was read from another
+        // disk.
         if (movedBytes > before.movedBytes) continue
-        // This scan may be long, so it precedes the check for faults, and doesn't block the checks of the disks.
+        // This scan can take long, so it runs before the check for faults and outside the queue,
+        // where it doesn't block disk checks.
         const uncopied = await this.chunks
           .findOnlyOn(opened, options)
           .catch((error) => this.#failPass(error, path, options, open))
@@ -430,7 +519,10 @@ export class Disks implements Part {
     }
   }
 
-  /** Each would rely on the copies of the other, or let new chunks in behind its back. */
+  /**
+   * Throws if a disk is already being retired. Two concurrent retirements could each rely on the
+   * other disk's copies, or let new chunks onto a disk without the other noticing.
+   */
   #refuseSecondRetire(): void {
     const retiring = this.#disks.find(({ opened }) => opened?.takesNew === false)
     if (retiring === undefined) return
@@ -440,7 +532,7 @@ export class Disks implements Part {
     })
   }
 
-  /** One pass. */
+  /** Runs one retirement pass, and yields the number of bytes copied in each batch. */
   async *#copyFrom(source: Opened, path: string, options: AbortOptions): AsyncGenerator<number> {
     const open = this.#openDisks()
     try {
@@ -454,7 +546,10 @@ export class Disks implements Part {
     return new Map(this.#disks.flatMap((disk) => (disk.opened ? [[disk, disk.opened]] : [])))
   }
 
-  /** Throws the error of a pass. If a disk that was open has gone meanwhile, that is the cause, whatever its store has said. */
+  /**
+   * Throws the error for a failed retirement pass. If a disk that was open has since disappeared,
+   * that is reported as the cause instead of the store's error.
+   */
   async #failPass(
     error: unknown,
     path: string,
@@ -467,7 +562,10 @@ export class Disks implements Part {
     throw gone === undefined ? error : goneMeanwhile(path, this.#list.pathOf(gone.listed))
   }
 
-  /** Gets a new element when a disk or a volume fails, so that chunks which were read before may be gone. */
+  /**
+   * Returns a fingerprint of the current faults. It gains a new element whenever a disk or volume
+   * fails, which means that chunks read earlier may be gone.
+   */
   #faults(): string[] {
     const ofDisks = this.#disks.flatMap(({ opened }) => {
       const faults = [opened?.store.problem()?.code, opened?.store.losses]
@@ -477,10 +575,10 @@ export class Disks implements Part {
   }
 
   /**
-   * Erases and removes a disk whose chunks were copied. Does nothing, and returns false, if a fault or a late put has come
-   * since the last pass began, maybe hours ago.
+   * Erases and removes a disk whose chunks have been copied. Does nothing and returns false if a
+   * fault or a late put has occurred since the last pass started, which may have been hours ago.
    *
-   * @param uncopied a chunk that no other disk listed after that pass
+   * @param uncopied a chunk that was not in any other disk's index after that pass, if there is one
    */
   async #erase(
     disk: Disk,
@@ -490,7 +588,8 @@ export class Disks implements Part {
   ): Promise<boolean> {
     const { store } = opened
     const path = this.#list.pathOf(disk.listed)
-    // The index may lack its chunks.
+    // The chunks of a corrupt volume may be missing from the index, and so may not have been
+    // copied.
     const [damage] = store.damagedVolumes()
     if (damage !== undefined) {
       const what = `${path} was not erased: ${damage.message}`
@@ -507,7 +606,11 @@ export class Disks implements Part {
     return true
   }
 
-  /** Asserts the conditions that docs/internals/deletion.md states for `disk retire`. @throws INTERNAL */
+  /**
+   * Asserts the preconditions for `disk retire` that are listed in docs/internals/deletion.md.
+   *
+   * @throws INTERNAL if one doesn't hold
+   */
   #assertErasable(disk: Disk, opened: Opened, uncopied: ChunkInfo | undefined): void {
     const path = this.#list.pathOf(disk.listed)
     try {
@@ -528,7 +631,11 @@ export class Disks implements Part {
     }
   }
 
-  /** Closes the disks that have gone. @param path of the disk that is being retired */
+  /**
+   * Checks every open disk now, and closes those that have failed or disappeared.
+   *
+   * @param path the path of the disk that is being retired, for the error message
+   */
   async #lookAtAll(path: string): Promise<void> {
     for (const each of this.#disks) {
       if (each.opened === undefined) continue
@@ -570,11 +677,13 @@ export class Disks implements Part {
   }
 
   /**
-   * The bytes that must leave this node before the disk can be retired, because the other disks have no room for them.
-   * 0 if there is no other disk: then only a new disk helps.
+   * Returns the number of bytes that must be moved off this node before a disk can be retired,
+   * because they don't fit on its other disks. Returns 0 if there is no other disk, because only
+   * adding one can help then.
    *
-   * @param name as for {@link retire}
-   * @throws NOT_FOUND unless exactly one disk has this name, FAILED_PRECONDITION if a disk is being retired
+   * @param name the path of the disk or a prefix of its id, as for {@link retire}
+   * @throws NOT_FOUND unless exactly one disk matches, or FAILED_PRECONDITION if a disk is being
+   *   retired
    */
   async lackingBytes(name: string, options: AbortOptions = {}): Promise<number> {
     const disk = this.#find(name)
@@ -587,10 +696,10 @@ export class Disks implements Part {
     const others = (await this.list()).filter(({ state }, i) => {
       return this.#disks[i] !== disk && (state === 'ok' || state === 'full')
     })
-    // Its room would be missing from the sum.
+    // The free space of a disk that is being retired would be missing from the sum.
     this.#refuseSecondRetire()
     const leftBytes = others.reduce((sum, each) => sum + each.leftBytes, 0)
-    // An interrupted retirement has copied some already.
+    // An interrupted retirement may already have copied some of the chunks.
     if (others.length > 0 && bytes > leftBytes)
       bytes = await this.chunks.bytesOnlyOn(opened, options)
     return { bytes, leftBytes, others: others.length }
@@ -656,7 +765,7 @@ export class Disks implements Part {
       if (pool?.warning !== undefined) log.warn(pool.warning)
       await store.start()
       const { id = '' } = (await readMarker(path)) ?? {}
-      // From now on, a disk with another id was emptied or replaced.
+      // Remember the id. From now on, a different id means that the disk was emptied or replaced.
       listed.id ??= id
       const joined = { store, takesNew: true }
       disk.opened = Object.assign(joined, {
@@ -670,14 +779,18 @@ export class Disks implements Part {
     } catch (error) {
       await pool?.stop()
       const problem = toDpsError(error)
-      // The disk is tried again every few seconds.
+      // Log only the first time, because the disk is retried every few seconds.
       if (problem.code === 'NOT_FOUND' && disk.problem?.code !== 'NOT_FOUND')
         log.warn({ hint: problem.hint }, problem.message)
       disk.problem = problem
     }
   }
 
-  /** @throws NOT_FOUND if a disk of the pool below the folder is missing, so that it counts as not mounted */
+  /**
+   * Checks a disk's pool and returns its guard, if it needs one.
+   *
+   * @throws NOT_FOUND if part of the pool is missing, so that the disk is treated as not mounted
+   */
   async #inspectPool(folder: string, acceptsLoss: boolean): Promise<PoolGuard | undefined> {
     const { paths } = this.#init
     try {
@@ -694,14 +807,20 @@ export class Disks implements Part {
     }
   }
 
-  /** @throws FAILED_PRECONDITION if the file system of the disk can't hold databases */
+  /**
+   * Probes a disk's file system, unless it is the same as that of the data directory.
+   *
+   * @throws FAILED_PRECONDITION if the file system can't hold databases
+   */
   async #probe(listed: ListedDisk): Promise<ProbeResult> {
     const path = this.#list.pathOf(listed)
-    // The data directory was probed when it was locked, but its disk may be a mount or a link to another one.
+    // The data directory was probed when it was locked, but its `disk` folder may be a mount point
+    // or a link to another file system.
     const isProbed =
       isOwn(listed) && (await deviceOf(path)) === (await deviceOf(this.#init.paths.root))
     if (isProbed) return { exposure: undefined }
-    // Opening does both anyway. Here, they let the probe give an answer on a full disk.
+    // Opening the store does both of these anyway. Doing them first lets the probe produce a result
+    // on a full disk.
     if (!(await isReadOnly(path))) await makeRoom(path)
     await makePrivate(path)
     return await probeFileSystem(path)
@@ -718,10 +837,14 @@ export class Disks implements Part {
     }
   }
 
-  /** Reads the id in the marker of a disk. @returns undefined if the disk doesn't answer now */
+  /**
+   * Reads the id from a disk's marker, with a timeout.
+   *
+   * @returns undefined if the disk is not responding
+   */
   async #look(disk: Disk): Promise<DiskCheck | undefined> {
     const { stalls } = disk
-    // Each call that hangs blocks a thread, so no further one is made.
+    // Don't start another call while one is pending, because each hung call blocks a thread.
     if (disk.looking !== undefined || stalls.problem() !== undefined) return undefined
     const read = async () => {
       await stalls.probe()
@@ -736,13 +859,13 @@ export class Disks implements Part {
     )
   }
 
-  /** Returns the id in the marker of a disk, and repairs the marker if it is that of the open disk. */
+  /** Returns the id in a disk's marker, and repairs the marker if it belongs to the open disk. */
   async #pollMarker(disk: Disk): Promise<string | undefined> {
     if (await disk.opened?.pool?.problem()) return undefined
     const file = markerFileOf(this.#list.pathOf(disk.listed))
     const { value, repair } = (await file.read().catch(() => undefined)) ?? {}
     if (value === undefined || value.id !== disk.opened?.id) return value?.id
-    // If the disk is being emptied, a recreated marker would hide that.
+    // Don't create files, because a recreated marker would hide that the disk is being emptied.
     const warning = await repair?.({ createsFiles: false })
     if (warning !== undefined && warning !== disk.markerWarning) this.#components.log.warn(warning)
     disk.markerWarning = warning
@@ -753,7 +876,8 @@ export class Disks implements Part {
     const { id, store, leave } = opened
     const path = this.#list.pathOf(disk.listed)
     const isEmptied = found !== undefined && found.id !== id
-    // A single disk opens itself again, and so does a full or read-only one. Until then its chunks can be read.
+    // A node's only disk reopens itself, and so does a full or read-only disk. Keep those open so
+    // that their chunks stay readable.
     const hasOther = this.#disks.some((each) => each !== disk && !each.stalls.problem())
     const problem = hasOther ? store.problem() : undefined
     const isReadOnlyDisk = async () =>
@@ -775,7 +899,10 @@ export class Disks implements Part {
     if (disk.stalls.problem() === undefined) await disk.closing
   }
 
-  /** Reports a disk that was emptied or stays away, and a damaged volume, once. */
+  /**
+   * Reports lost chunks to `onLost`, once per event: a disk that was emptied, a disk that stays
+   * unavailable, or a corrupt volume.
+   */
   async #compare({ listed, opened, downSinceMs }: Disk): Promise<void> {
     if (opened === undefined) {
       if (listed.isLost || now() - downSinceMs < LOST_AFTER_MS) return
@@ -799,14 +926,17 @@ export class Disks implements Part {
 }
 
 interface RetireOptions extends AbortOptions {
-  /** Refuses a disk that is missing or has failed. Otherwise it is forgotten, and its chunks count as lost. */
+  /**
+   * Fails if the disk is missing or has failed. Otherwise, such a disk is removed from the list and
+   * its chunks count as lost.
+   */
   mustBeOpen?: boolean
 }
 
 export interface RetireProgress {
   path: string
   movedBytes: number
-  /** True in the last message: nothing is left on the disk. */
+  /** True in the final progress message, when nothing is left on the disk. */
   isEmpty: boolean
 }
 
@@ -831,7 +961,7 @@ function goneMeanwhile(retiring: string, gone: string): DpsError {
   })
 }
 
-/** Waits longer for a look at a disk, because it may be spinning up. */
+/** Waits for a disk's pending check up to the hang timeout, because the disk may be spinning up. */
 function lateAnswer({ looking, stalls }: Disk) {
   return withDeadline(stalls.hangAfterMs, 'a disk', async () => looking).catch(() => undefined)
 }

@@ -1,6 +1,7 @@
 /**
- * The temperature and age of the drives below the disks of a node, where the system tells them: Linux has the
- * temperature in its files, and `smartctl` prints the age if this node may ask the drive.
+ * Reads the temperature and power-on hours of the physical drives behind a node's disks, where the
+ * system provides them. Linux exposes the temperature in sysfs, and `smartctl` reports the power-on
+ * hours if the node has permission to query the drive.
  */
 import { execFile } from 'node:child_process'
 import { readdir, readFile, stat } from 'node:fs/promises'
@@ -9,16 +10,22 @@ import { promisify } from 'node:util'
 import { drivesBelow } from './physical-drives.js'
 
 export interface DriveState {
-  /** 0: not known. */
+  /** Temperature of the drive in degrees Celsius, or 0 if it is unknown. */
   celsius: number
-  /** How long the drive has been switched on in its life. 0: not known. */
+  /** Total number of hours that the drive has been powered on, or 0 if it is unknown. */
   hoursOn: number
 }
 
 export interface DriveSensorsInit {
-  /** @default '/sys' */
+  /**
+   * Mount point of sysfs.
+   * @default '/sys'
+   */
   sys?: string
-  /** @default 'smartctl' */
+  /**
+   * Name or path of the `smartctl` executable.
+   * @default 'smartctl'
+   */
   smartctl?: string
 }
 
@@ -32,10 +39,14 @@ interface Known extends DriveState {
   ageAtMs: number
 }
 
+/**
+ * Caches drive sensor readings. It refreshes the temperature at most once a minute, and the
+ * power-on hours once a day.
+ */
 export class DriveSensors {
   readonly #sys: string
   readonly #smartctl: string
-  /** By the path of the disk. */
+  /** The latest readings, keyed by disk path. */
   readonly #known = new Map<string, Known>()
   readonly #reading = new Map<string, Promise<void>>()
 
@@ -44,16 +55,19 @@ export class DriveSensors {
     this.#smartctl = smartctl
   }
 
-  /** Returns what was read last, and reads again in the background if that is old. */
+  /**
+   * Returns the cached readings for a disk, and refreshes them in the background if they are stale.
+   */
   stateOf(path: string): DriveState {
     const { celsius, hoursOn } = this.#known.get(path) ?? UNKNOWN
     if (!this.#reading.has(path)) void this.read(path)
     return { celsius, hoursOn }
   }
 
+  /** Refreshes the readings for a disk if they are stale. Never rejects. */
   read(path: string): Promise<void> {
     const reading = this.#read(path)
-      // A drive without sensors is no problem.
+      // A drive without sensors is not an error.
       .catch(() => {})
       .finally(() => this.#reading.delete(path))
     this.#reading.set(path, reading)
@@ -79,7 +93,7 @@ export class DriveSensors {
 
   async #temperatureOf(drive: string): Promise<number | undefined> {
     const device = join(drive, 'device')
-    // Drivers put the sensor into one of these two places.
+    // The sensor is in one of these two folders, depending on the driver.
     for (const folder of [join(device, 'hwmon'), device]) {
       const names = await readdir(folder).catch(() => [])
       const sensor = names.find((name) => /^hwmon\d+$/.test(name))
@@ -91,11 +105,12 @@ export class DriveSensors {
   }
 
   async #hoursOnOf(drive: string): Promise<number | undefined> {
-    // A drive that sleeps isn't woken.
+    // `--nocheck=standby` avoids spinning up a sleeping drive.
     const args = ['--json', '--nocheck=standby', '--attributes', `/dev/${basename(drive)}`]
     const options = { timeout: SMARTCTL_TIMEOUT_MS }
     const { stdout } = await promisify(execFile)(this.#smartctl, args, options).catch((error) => {
-      // Its exit code also tells of old errors of the drive.
+      // smartctl also exits with a non-zero code if the drive has logged past errors, so use its
+      // output anyway.
       if (typeof error.stdout === 'string' && error.stdout !== '')
         return error as { stdout: string }
       return { stdout: '{}' }

@@ -1,10 +1,22 @@
 /**
- * Joins the disks of a node into one chunk store. Each chunk is on one disk, whose own index finds it.
+ * Joins the disks of a node into one chunk store. Each chunk is stored on one disk and found
+ * through that disk's own index. There is no global index, so lookups query every disk, and a disk
+ * can be added or removed at any time.
  *
- * New chunks go to one disk for a while, and then to another, so that a file is usually on one disk. A disk
- * that fails or is full gets no new ones. If two callers put the same new chunk at the same time, it is rarely stored
- * on two disks. Until a barrier has made chunks durable, they are also kept in memory,
- * so that they can be written to another disk when the first one fails.
+ * New chunks go to the same disk for a run of 64 MiB, so that a file usually ends up on one disk.
+ * The disk for each run is chosen at random, weighted by free space. A put that fails on a full or
+ * failing disk is retried on the others. If two callers put the same new chunk concurrently, it can
+ * occasionally be stored on two disks.
+ *
+ * On a node with several disks, chunks are also kept in memory until a barrier has made them
+ * durable, so that they can be written to another disk if the first one fails. A barrier therefore
+ * keeps its guarantee across the failure of a disk.
+ *
+ * Reads treat an unavailable disk as if it didn't have the chunk, so that the node fetches it from
+ * other nodes. Callers that need a complete result are told about skipped disks through
+ * `onSkippedDisk`.
+ *
+ * With a single disk, most calls are passed straight through.
  */
 import {
   type AbortOptions,
@@ -36,67 +48,95 @@ import type {
 
 export interface JoinedDisk {
   store: ChunkStore & { problem(): DpsError | undefined }
-  /** Whether new chunks may be stored there. */
+  /** Whether new chunks may be stored on this disk. It is false while the disk is being retired. */
   takesNew: boolean
-  /** Set when a put of new chunks ends there although it takes none. Lookups find them, also if that put fails. */
+  /**
+   * Set if a put of new chunks finishes on this disk after it has stopped accepting them. Lookups
+   * can find those chunks even if the put failed.
+   */
   hasLatePut?: boolean
 }
 
-/** Lets puts wait while room is being made. */
+/** Queues puts while disk space is being freed. */
 export interface RoomQueue {
-  /** True while puts wait. */
+  /** True while any put is waiting for free space. */
   readonly isWaiting: boolean
-  /** Calls `put`, and again while it throws a `DiskFullError` and there is hope. */
+  /**
+   * Calls `put`, and retries it after a `DiskFullError` for as long as space may still be freed.
+   */
   admit<T>(put: () => Promise<T>, chunks: readonly NewChunk[], options: ChunkPutOptions): Promise<T>
 }
 
 interface UnsyncedChunk extends NewChunk {
-  /** The number of puts that rely on this copy. */
+  /** Number of puts that rely on this in-memory copy. */
   puts: number
 }
 
 interface Member extends JoinedDisk {
-  /** Chunks that no barrier has covered yet, by digest. */
+  /** In-memory copies of the chunks that no barrier has made durable yet, keyed by `digestKey`. */
   readonly unsynced: Map<string, UnsyncedChunk>
   unsyncedBytes: number
 }
 
 const RUN_BYTES = 64 * 1024 * 1024
-/** Limit for the chunks of one disk that are kept in memory. */
+/**
+ * Amount of unsynced chunk data, in bytes, to keep in memory per disk. Beyond it, the next put
+ * forces a barrier.
+ */
 const UNSYNCED_BYTES_MAX = 64 * 1024 * 1024
 const COPY_BYTES = 8 * 1024 * 1024
-/** Number of candidates that are passed to each disk together. */
+/** Number of garbage candidates that are passed to each disk in one batch. */
 const COLLECT_BATCH = 65_536
 const LOOKUP_BATCH = 1024
 
+/**
+ * A chunk store that spreads chunks across the disks of a node and keeps working when one of them
+ * fails.
+ */
 export class JoinedChunkStore implements ChunkStore {
   readonly #sequence: SharedSequence
   readonly #random: Random
   readonly #runBytes: number
   #members: Member[] = []
   /**
-   * True if the node has several disks. Then chunks are kept in memory until they are durable, even while only one
-   * disk works.
+   * True if the node has several disks. Chunks are then kept in memory until they are durable, even
+   * while only one disk is working.
    */
   hasSeveral = false
-  /** Without it, a put to a full disk fails at once. */
+  /**
+   * The queue in which puts wait for free space. If it is not set, a put to a full disk fails
+   * immediately.
+   */
   room: RoomQueue | undefined
   #run: { member: Member; leftBytes: number } | undefined
-  /** Chunks of removed disks that no barrier had covered. The next barrier stores them again. */
+  /**
+   * Chunks that were not durable yet when their disk was removed. The next barrier stores them
+   * again.
+   */
   readonly #orphans = new Map<string, NewChunk>()
 
-  /** @param runBytes bytes that go to one disk before another is chosen: the usual size of an extent */
+  /**
+   * Creates a store that has no disks yet.
+   *
+   * @param runBytes the number of bytes to write to one disk before choosing a disk again. The
+   *   default is the usual size of an extent
+   */
   constructor(sequence: SharedSequence, random: Random, runBytes = RUN_BYTES) {
     this.#sequence = sequence
     this.#random = random
     this.#runBytes = runBytes
   }
 
+  /** The sequence number that the next record will get, on whichever disk it is stored. */
   get nextSequence(): number {
     return this.#sequence.next
   }
 
-  /** @returns removes the disk. The caller closes its store afterwards */
+  /**
+   * Adds a disk to the store.
+   *
+   * @returns a function that removes the disk. The caller must close the disk's store afterwards
+   */
   add(disk: JoinedDisk): () => void {
     const member: Member = Object.assign(disk, { unsynced: new Map(), unsyncedBytes: 0 })
     this.#members = [...this.#members, member]
@@ -107,18 +147,25 @@ export class JoinedChunkStore implements ChunkStore {
     }
   }
 
-  /** The only disk, if there is just one. It needs none of the work that joins several. */
+  /**
+   * The store of the only disk, or undefined if there are several. Calls can be passed straight
+   * through to it.
+   */
   get #only(): ChunkStore | undefined {
     const [first, second] = this.#members
     if (first === undefined) throw noDisk()
     return second === undefined ? first.store : undefined
   }
 
-  /** Whether a disk works and may get new chunks. It may be full all the same. */
+  /** Whether at least one disk is healthy and accepts new chunks. That disk may still be full. */
   get takesNew(): boolean {
     return this.#members.some(canTake)
   }
 
+  /**
+   * Stores chunks on the node's disks. If they are full, it waits for free space, unless the chunks
+   * are only being cached. See {@link ChunkStore.put}.
+   */
   put(chunks: readonly NewChunk[], options: ChunkPutOptions = {}): Promise<{ stored: boolean }[]> {
     if (this.room === undefined || options.isCache) return this.#put(chunks, options)
     return this.room.admit(() => this.#put(chunks, options), chunks, options)
@@ -132,7 +179,7 @@ export class JoinedChunkStore implements ChunkStore {
     if (only !== undefined && !this.hasSeveral) return only.put(chunks, options)
     options.signal?.throwIfAborted()
     const digests = chunks.map(({ digest }) => digest)
-    // Protected before the first lookup, as the interface demands.
+    // Protect the chunks before the first lookup, as the interface requires.
     options.lease?.protect(digests)
     const places = await this.#placesOf(digests)
     const groups = new Map<Member | undefined, number[]>()
@@ -150,7 +197,10 @@ export class JoinedChunkStore implements ChunkStore {
     return results
   }
 
-  /** Tries the other disks if the first one fails or is full. */
+  /**
+   * Stores chunks on the given disk, or on a chosen one. Falls back to the other disks if that disk
+   * fails or is full.
+   */
   async #putOn(
     place: Member | undefined,
     chunks: readonly NewChunk[],
@@ -168,7 +218,8 @@ export class JoinedChunkStore implements ChunkStore {
         const results = await member.store.put(chunks, options)
         if (!this.#members.includes(member))
           throw new DpsError('UNAVAILABLE', 'the disk was removed meanwhile')
-        // A disk that is being retired may have listed its chunks already.
+        // A disk that is being retired may already have listed its chunks, so store these on
+        // another disk too.
         if (member.takesNew) return results
       } catch (error) {
         for (const chunk of unsynced) if (--chunk.puts === 0) this.#forget(member, chunk)
@@ -183,7 +234,10 @@ export class JoinedChunkStore implements ChunkStore {
     throw failure ?? new DiskFullError('no disk of this node takes new chunks')
   }
 
-  /** Chooses by free space, among those disks that were not tried. */
+  /**
+   * Chooses the disk for new chunks among those not tried yet. It continues the current run if
+   * possible, and otherwise picks at random, weighted by free space.
+   */
   async #target(bytes: number, tried: ReadonlySet<Member>): Promise<Member | undefined> {
     const run = this.#run
     if (run !== undefined && run.leftBytes > 0 && canTake(run.member) && !tried.has(run.member)) {
@@ -207,7 +261,7 @@ export class JoinedChunkStore implements ChunkStore {
       const key = digestKey(chunk.digest)
       let unsynced = member.unsynced.get(key)
       if (unsynced === undefined) {
-        // Copied, because the caller may use its buffers again.
+        // Copy the bytes, because the caller may reuse its buffers.
         const bytes = copyOf(chunk.bytes)
         unsynced = { ...chunk, digest: chunk.digest.slice(), bytes, puts: 0 }
         member.unsynced.set(key, unsynced)
@@ -225,13 +279,17 @@ export class JoinedChunkStore implements ChunkStore {
     member.unsyncedBytes -= chunk.bytes.length
   }
 
+  /**
+   * Waits until all earlier puts are durable. Unsynced chunks of a failed or removed disk are
+   * rewritten to another disk.
+   */
   async barrier(options: BarrierOptions = {}): Promise<void> {
     if (this.#members.length === 0) throw noDisk()
     options.signal?.throwIfAborted()
     const members = this.#members
     const orphans = [...this.#orphans]
     if (orphans.length > 0) await this.#put(orphans.map(([, chunk]) => chunk))
-    // Also those disks that were removed meanwhile.
+    // Include disks that were removed in the meantime.
     const all = new Set([...members, ...this.#members])
     await Promise.all([...all].map((member) => this.#sync(member, options)))
     for (const [key, chunk] of orphans) {
@@ -239,7 +297,10 @@ export class JoinedChunkStore implements ChunkStore {
     }
   }
 
-  /** Makes the chunks of a disk durable, on another disk if this one has failed. */
+  /**
+   * Makes a disk's unsynced chunks durable. If the disk has failed, they are written to another
+   * disk instead.
+   */
   async #sync(member: Member, options: AbortOptions = {}): Promise<void> {
     const waiting = [...member.unsynced.values()]
     try {
@@ -256,6 +317,10 @@ export class JoinedChunkStore implements ChunkStore {
     for (const chunk of waiting) this.#forget(member, chunk)
   }
 
+  /**
+   * Checks whether each chunk is stored on any disk. If there are several disks, those that fail
+   * are skipped.
+   */
   async has(digests: readonly Digest[], options: ChunkPutOptions = {}): Promise<boolean[]> {
     const only = this.#only
     if (only !== undefined) return only.has(digests, options)
@@ -277,6 +342,10 @@ export class JoinedChunkStore implements ChunkStore {
     return digests.map((_, i) => members[found.findIndex((here) => here[i])])
   }
 
+  /**
+   * Returns the metadata of each chunk from the first disk that has it. Failing disks are skipped
+   * and reported to `onSkippedDisk`.
+   */
   async info(
     digests: readonly Digest[],
     options: SkipOptions = {},
@@ -295,6 +364,12 @@ export class JoinedChunkStore implements ChunkStore {
     return digests.map((_, i) => found.find((infos) => infos[i] !== undefined)?.[i])
   }
 
+  /**
+   * Reads a chunk from the first disk that has an intact copy. Returns undefined if no working disk
+   * has the chunk.
+   *
+   * @throws DATA_LOSS if only corrupt copies were found
+   */
   async get(digest: Digest, options: AbortOptions = {}): Promise<StoredChunk | undefined> {
     const only = this.#only
     if (only !== undefined) return only.get(digest, options)
@@ -306,7 +381,8 @@ export class JoinedChunkStore implements ChunkStore {
       } catch (error) {
         options.signal?.throwIfAborted()
         const failure = toDpsError(error)
-        // A disk that doesn't work counts as one without the chunk, so that other nodes are asked.
+        // Treat a failing disk as if it didn't have the chunk, so that the chunk is fetched from
+        // other nodes.
         if (failure.code === 'DATA_LOSS') damage = failure
         else if (!isOfDisk(failure)) throw error
       }
@@ -315,6 +391,10 @@ export class JoinedChunkStore implements ChunkStore {
     return undefined
   }
 
+  /**
+   * Reads a byte range of a chunk from the first disk that can provide it, or returns undefined if
+   * none can.
+   */
   async getPart(digest: Digest, range: PartOfChunk): Promise<Uint8Array | undefined> {
     const only = this.#only
     if (only !== undefined) return only.getPart(digest, range)
@@ -325,6 +405,7 @@ export class JoinedChunkStore implements ChunkStore {
     return undefined
   }
 
+  /** Lists the chunks of all working disks, merged in digest order and without duplicates. */
   async *list(options: AbortOptions & { after?: Digest } = {}): AsyncGenerator<ChunkInfo> {
     const only = this.#only
     if (only !== undefined) return yield* only.list(options)
@@ -344,7 +425,7 @@ export class JoinedChunkStore implements ChunkStore {
         const { digest } = first
         yield first
         for (const [i, { done, value }] of heads.entries()) {
-          // A chunk may be on two disks, for example while one of them is retired.
+          // A chunk may be on two disks, for example while one of them is being retired.
           if (done !== true && compareDigests(value.digest, digest) === 0) {
             heads[i] = await lists[i]!.next().catch(unlessOfDisk)
           }
@@ -355,6 +436,10 @@ export class JoinedChunkStore implements ChunkStore {
     }
   }
 
+  /**
+   * Lists the chunks in a sequence range, disk by disk. Failing disks are skipped and reported to
+   * `onSkippedDisk`.
+   */
   async *listStored(
     options: SkipOptions & { from: number; to: number },
   ): AsyncGenerator<ChunkInfo> {
@@ -370,23 +455,28 @@ export class JoinedChunkStore implements ChunkStore {
     }
   }
 
+  /** Lists the quarantined chunks that have not been stored again on any disk. */
   async *damaged(options: AbortOptions = {}): AsyncGenerator<Damage> {
     const only = this.#only
     for (const { store } of this.#members) {
       if (only === undefined && store.problem() !== undefined) continue
       for await (const damage of store.damaged(options)) {
-        // It may have been stored again on another disk.
+        // The chunk may have been stored again on another disk.
         const [isWhole] = only === undefined ? await this.has([damage.digest]) : []
         if (!isWhole) yield damage
       }
     }
   }
 
+  /** Quarantines a chunk on every working disk that has it. */
   async quarantine(digest: Digest, reason: string, options: AbortOptions = {}): Promise<void> {
     await this.#onEach((store) => store.quarantine(digest, reason, options))
   }
 
-  /** Leaves out disks that fail. */
+  /**
+   * Runs `work` on each disk in turn and returns the results. Disks that fail are skipped, unless
+   * there is only one.
+   */
   async #onEach<T>(
     work: (store: ChunkStore, member: Member) => Promise<T>,
     { onSkippedDisk }: SkipOptions = {},
@@ -404,6 +494,10 @@ export class JoinedChunkStore implements ChunkStore {
     return results
   }
 
+  /**
+   * Deletes the candidates that are garbage from every working disk, and returns the total count
+   * and size of the deleted chunks.
+   */
   async collect(
     candidates: AsyncIterable<Digest>,
     options: ChunkCollectOptions,
@@ -428,8 +522,9 @@ export class JoinedChunkStore implements ChunkStore {
   }
 
   /**
-   * A chunk that stays on a disk that is being retired also stays on the others. Lookups find it, so it may be needed
-   * again, and the retirement may have read its copy already.
+   * Deletes a batch of garbage chunks from each disk. A chunk that remains on a retiring disk is
+   * also kept on the other disks: lookups can still find it, so it may become needed again, and the
+   * retirement may already have verified its copy.
    */
   #free(digests: readonly Digest[], options: ChunkCollectOptions) {
     const retiring = this.#members.find(isRetiring)
@@ -446,9 +541,14 @@ export class JoinedChunkStore implements ChunkStore {
     return this.#onEach(free, options, retiring === undefined ? others : [retiring, ...others])
   }
 
+  /**
+   * Reclaims space on every working disk, and returns the total number of bytes reclaimed.
+   *
+   * @throws DATA_LOSS if a disk is corrupt, after the other disks have been processed
+   */
   async reclaim(options: ReclaimOptions = {}): Promise<{ reclaimedBytes: number }> {
     let damage: unknown
-    // Damage on one disk must not keep the others from their work.
+    // Corruption on one disk must not prevent the others from being reclaimed.
     const all = await this.#onEach((store) =>
       store.reclaim(options).catch((error) => {
         unlessDamaged(error)
@@ -460,6 +560,9 @@ export class JoinedChunkStore implements ChunkStore {
     return { reclaimedBytes: all.reduce((sum, each) => sum + each.reclaimedBytes, 0) }
   }
 
+  /**
+   * Corrects the index counters of every working disk, and returns whether any of them were wrong.
+   */
   async recount(options: RecountOptions): Promise<boolean> {
     return (await this.#onEach((store) => store.recount(options))).includes(true)
   }
@@ -468,7 +571,10 @@ export class JoinedChunkStore implements ChunkStore {
     return this.#members.filter((each) => each.store !== disk.store && canTake(each))
   }
 
-  /** About the bytes that {@link copyFrom} would copy. Reads the whole index of the disk. */
+  /**
+   * Estimates the number of bytes that {@link copyFrom} would copy from a disk. Scans the disk's
+   * whole index.
+   */
   async bytesOnlyOn(disk: JoinedDisk, options: AbortOptions): Promise<number> {
     let bytes = 0
     for await (const infos of batches(disk.store.list(options), LOOKUP_BATCH)) {
@@ -480,8 +586,8 @@ export class JoinedChunkStore implements ChunkStore {
   }
 
   /**
-   * Returns a chunk of the disk that no other working disk lists, if there is one. It reads only the indexes, and serves
-   * as an independent check of {@link copyFrom}.
+   * Returns a chunk on the given disk that is not in the index of any other working disk, if there
+   * is one. It reads only the indexes, and serves as an independent check of {@link copyFrom}.
    */
   async findOnlyOn(disk: JoinedDisk, { signal }: AbortOptions): Promise<ChunkInfo | undefined> {
     for await (const infos of batches(withQuarantined(disk.store), LOOKUP_BATCH)) {
@@ -492,7 +598,7 @@ export class JoinedChunkStore implements ChunkStore {
       )
       const absent = infos.filter((_, i) => places[i] === undefined)
       if (absent.length === 0) continue
-      // Garbage collection may have freed them on all disks since the listing began.
+      // Garbage collection may have freed these chunks on all disks since the listing started.
       const isListed = await disk.store.has(absent.map(({ digest }) => digest))
       const quarantined = new Set<string>()
       for await (const { digest } of disk.store.damaged()) quarantined.add(digestKey(digest))
@@ -505,10 +611,12 @@ export class JoinedChunkStore implements ChunkStore {
   }
 
   /**
-   * Copies the chunks of a disk that no other disk can read. Disks that fail or are retired too don't count. Yields the
-   * bytes of each batch.
+   * Copies every chunk on a disk that can't be read from any other disk. Copies on failing or
+   * retiring disks don't count. Yields the number of bytes copied in each batch.
    *
-   * @throws RESOURCE_EXHAUSTED if the others have too little space, FAILED_PRECONDITION at the end if no disk could read a chunk
+   * @throws RESOURCE_EXHAUSTED if the other disks don't have enough free space
+   * @throws FAILED_PRECONDITION, after copying everything else, if a chunk could not be read from
+   *   any disk
    */
   async *copyFrom(disk: JoinedDisk, { signal }: AbortOptions = {}): AsyncGenerator<number> {
     const unreadable = new Set<string>()
@@ -516,7 +624,7 @@ export class JoinedChunkStore implements ChunkStore {
       const chunks: NewChunk[] = []
       for (const { digest } of infos) {
         const read = ({ store }: JoinedDisk) => store.get(digest).catch(unlessDamaged)
-        // A damaged volume may still be read, but its chunks count as absent.
+        // Check `has` too, because chunks in a corrupt volume may be readable but count as absent.
         const has = async (other: JoinedDisk) =>
           (await read(other)) && (await other.store.has([digest]))[0]
         if ((await Promise.all(this.#targetsOf(disk).map(has))).some(Boolean)) continue
@@ -539,11 +647,12 @@ export class JoinedChunkStore implements ChunkStore {
       bytes = 0
     }
     yield await copy(batch)
-    // Damage may have turned up in a copy since it was read.
+    // A copy may have been found to be corrupt since it was read.
     for (const { store } of this.#targetsOf(disk))
       for await (const info of store.damaged()) yield await copy([info])
     await this.barrier()
-    // The others were collected meanwhile.
+    // Count only the unreadable chunks that are still stored. The rest have been garbage collected
+    // in the meantime.
     let left = 0
     for await (const { digest } of unreadable.size > 0 ? withQuarantined(disk.store) : []) {
       if (unreadable.delete(digestKey(digest))) left++
@@ -555,7 +664,7 @@ export class JoinedChunkStore implements ChunkStore {
     })
   }
 
-  /** The sums of all disks that work. */
+  /** Returns the statistics summed over all working disks. */
   async stats(options: AbortOptions = {}): Promise<StoreStats> {
     const sum: StoreStats = {
       chunks: 0,
@@ -574,7 +683,10 @@ export class JoinedChunkStore implements ChunkStore {
   }
 }
 
-/** A chunk may enter or leave the quarantine during the long listing. */
+/**
+ * Lists all chunks of a store, including quarantined ones. The quarantine is read both before and
+ * after the index, because a chunk may enter or leave it during the long listing.
+ */
 async function* withQuarantined(store: ChunkStore): AsyncGenerator<ChunkInfo> {
   const first = new Set<string>()
   for await (const info of store.damaged()) {
@@ -606,7 +718,9 @@ function leftBytesOf(store: ChunkStore): Promise<number> {
   )
 }
 
-/** Whether the same call may succeed on another disk. */
+/**
+ * Checks whether an error is specific to one disk, so that the same call may succeed on another.
+ */
 function isOfDisk(error: unknown): boolean {
   const { code } = toDpsError(error)
   return code === 'RESOURCE_EXHAUSTED' || code === 'UNAVAILABLE'
@@ -616,7 +730,7 @@ function unlessDamaged(error: unknown): undefined {
   if (toDpsError(error).code !== 'DATA_LOSS') throw error
 }
 
-/** Ends the list of a disk that fails. */
+/** Ends the listing of a disk that has failed, and rethrows any other error. */
 function unlessOfDisk(error: unknown): IteratorReturnResult<undefined> {
   if (!isOfDisk(error)) throw error
   return { done: true, value: undefined }

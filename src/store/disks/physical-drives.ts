@@ -1,4 +1,7 @@
-/** Finds the physical drives below folders, so that two folders on one drive don't count as two copies. */
+/**
+ * Finds the physical drives behind folders, so that two folders on the same drive are not counted
+ * as two independent copies.
+ */
 import { readdir, realpath, stat } from 'node:fs/promises'
 import { hostname } from 'node:os'
 import { basename, dirname, join } from 'node:path'
@@ -7,15 +10,21 @@ import { mountOf } from '../disk/mount-of.js'
 
 const NETWORK_TYPES = ['nfs', 'nfs4', 'cifs', 'smb3']
 
-/** Where a node or a vault keeps its data. The values are only good for comparisons, and change when the machine restarts. */
+/**
+ * Identifies the machine and physical drives on which a node or vault stores its data. The values
+ * are only meaningful for comparisons, and change when the machine reboots.
+ */
 export interface DriveLocation {
-  /** The same for all processes and containers of one machine. */
+  /** Machine identifier, which is the same for all processes and containers on one machine. */
   machine: string
-  /** Empty if they are not known, as on systems other than Linux. */
+  /**
+   * Identifiers of the physical drives. Empty if they are unknown, for example on systems other
+   * than Linux.
+   */
   drives: string[]
 }
 
-/** Returns the drives whose failure would affect any of these folders. */
+/** Returns the machine and the physical drives whose failure would affect any of these folders. */
 export async function locationOf(folders: readonly string[]): Promise<DriveLocation> {
   const found = await Promise.all(folders.map(drivesOf))
   const isKnown = found.every((drives) => drives.length > 0)
@@ -23,8 +32,8 @@ export async function locationOf(folders: readonly string[]): Promise<DriveLocat
 }
 
 /**
- * Whether a folder shares a drive with one of the others. Where the drives are not known, it compares the file systems.
- * Folders that can't be read are on no drive.
+ * Checks whether a folder shares a physical drive with any of the other folders. If the drives are
+ * unknown, it compares file systems instead. Unreadable folders never match.
  */
 export async function isOnDriveOf(folder: string, others: readonly string[]): Promise<boolean> {
   const idsOf = async (path: string) => {
@@ -36,11 +45,11 @@ export async function isOnDriveOf(folder: string, others: readonly string[]): Pr
 }
 
 /**
- * Returns the folders in `/sys` of the whole drives below a block device. It sees through partitions, and through
+ * Returns the `/sys` folders of the physical drives behind a block device, resolving partitions and
  * encrypted, logical and RAID volumes.
  *
  * @param device a device number, as in `Stats.dev`
- * @throws ENOENT if it is no block device
+ * @throws ENOENT if the number doesn't refer to a block device
  */
 export async function drivesBelow(device: number, sys = '/sys'): Promise<string[]> {
   const major = (device >> 8) & 0xfff
@@ -56,7 +65,10 @@ export async function drivesBelow(device: number, sys = '/sys'): Promise<string[
   return await resolve(join(sys, 'dev/block', `${major}:${minor}`))
 }
 
-/** Returns no drives if they are not known, as for a pool in FUSE or a container's own files. */
+/**
+ * Returns identifiers for the physical drives behind a folder. The list is empty if they are
+ * unknown, for example on a FUSE pool or a container's own file system.
+ */
 async function drivesOf(folder: string): Promise<string[]> {
   const namesBelow = async (device: number) =>
     (await drivesBelow(device)).map((path) => basename(path))
@@ -64,7 +76,8 @@ async function drivesOf(folder: string): Promise<string[]> {
     const { dev } = await stat(folder)
     const drives = await namesBelow(dev).catch(() => undefined)
     if (drives !== undefined) return drives
-    // These file systems have no block device of their own, and Btrfs and ZFS have a number for each subvolume.
+    // The following file systems have no block device of their own, and Btrfs and ZFS use a
+    // separate device number for each subvolume.
     const { type = '', source = '' } = (await mountOf(folder)) ?? {}
     if (type === 'btrfs') return await namesBelow((await stat(source)).rdev)
     if (type === 'zfs') return [`zfs ${source.split('/')[0]}`]

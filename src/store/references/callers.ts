@@ -1,12 +1,17 @@
-/** Counts the callers that currently forbid an action, for example freeing chunks. */
+/** Counts the callers that are currently blocking an action, such as freeing chunks. */
 export class Callers {
   #count = 0
 
+  /** Whether no caller is currently blocking the action. */
   get areNone(): boolean {
     return this.#count === 0
   }
 
-  /** @returns a function that ends this for the caller. Further calls of it have no effect */
+  /**
+   * Registers a caller that blocks the action.
+   *
+   * @returns an idempotent function that unregisters the caller
+   */
   add(): () => void {
     this.#count++
     let hasEnded = false

@@ -1,22 +1,39 @@
-/** A Bloom filter (Bloom, 1970): a set of digests in 4 MiB. It may also claim to have digests that were never added. */
+/**
+ * A Bloom filter (Bloom, 1970) that stores a set of digests in 4 MiB. It can return false
+ * positives, but never false negatives.
+ */
 
 const BITS = 2 ** 25
 
-/** With a million digests, 1 of 300 others seems to be in it. With 16 million, 4 of 10 do. */
+/**
+ * A fixed-size Bloom filter for digests. The false positive rate is 1 in 300 with a million
+ * digests, and 4 in 10 with 16 million.
+ */
 export class DigestFilter {
   readonly #bytes = new Uint8Array(BITS / 8)
 
-  /** @param key the `digestKey` of a digest */
+  /**
+   * Adds a digest to the filter.
+   *
+   * @param key the digest's `digestKey`
+   */
   add(key: string): void {
     for (const bit of bitsOf(key)) this.#bytes[bit >>> 3]! |= 1 << (bit & 7)
   }
 
+  /**
+   * Checks whether the digest with this `digestKey` may have been added. False means that it
+   * definitely was not.
+   */
   mayHave(key: string): boolean {
     return bitsOf(key).every((bit) => (this.#bytes[bit >>> 3]! & (1 << (bit & 7))) !== 0)
   }
 }
 
-/** A digest is a hash already, so two parts of it choose the bits. */
+/**
+ * Returns the two filter bits of a digest. A digest is already a hash, so they are taken directly
+ * from its bytes.
+ */
 function bitsOf(key: string): number[] {
   const bytes = Buffer.from(key, 'latin1')
   return [bytes.readUInt32BE(0) % BITS, bytes.readUInt32BE(4) % BITS]

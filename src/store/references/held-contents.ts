@@ -1,6 +1,7 @@
 /**
- * Contents that stay on this node until they are released, with a note about each: those that a former cluster
- * placed here, and the files of folders that a person wants here.
+ * Tracks objects that stay on this node until they are released, each with a note. It is used for
+ * objects that a former cluster placed here, and for the files in folders that the user wants to
+ * keep on this node.
  */
 import type { CID } from 'multiformats/cid'
 import type { AbortOptions } from '../../base/index.js'
@@ -10,11 +11,15 @@ import type { MetaBatch } from './reference-counts.js'
 
 const LISTED_TOGETHER = 512
 
+/** A mirrored table in `meta/` that maps the CIDs of retained objects to a note. */
 export class HeldContents {
-  /** Maps the binary form of each CID to its note: the id of the cluster that placed it, or nothing. */
+  /**
+   * Maps each CID, in binary form, to its note: the id of the cluster that placed the object, or an
+   * empty string.
+   */
   readonly #rows: ReturnType<typeof rowsOf>
   readonly #copies: ReturnType<typeof bothCopies>
-  /** False while the table is empty, which is the usual case: then no lookup is made. */
+  /** False while the table is empty, which is the usual case, so that lookups can be skipped. */
   #hasAny = false
 
   constructor(meta: MetaDb, name: string) {
@@ -22,26 +27,36 @@ export class HeldContents {
     this.#copies = bothCopies(meta, name)
   }
 
+  /** Checks whether either copy of the table has any rows. Call it before the first lookup. */
   async load(): Promise<void> {
     const firsts = await Promise.all(this.#copies.map((rows) => rows.keys({ limit: 1 }).all()))
     this.#hasAny = firsts.flat().length > 0
   }
 
+  /** Adds a write to `batch` that retains an object with the given note. */
   put(batch: MetaBatch, cid: CID, note: string): void {
     this.#hasAny = true
     batch.put(cid.bytes, note, { sublevel: this.#rows })
   }
 
+  /** Adds a write to `batch` that releases an object. */
   delete(batch: MetaBatch, cid: CID): void {
     batch.del(cid.bytes, { sublevel: this.#rows })
   }
 
-  /** One note (or undefined) for each CID; an empty array when the whole table is empty. */
+  /**
+   * Returns the note for each CID, or undefined for a CID that is not in the table. Returns an
+   * empty array if the table is empty.
+   */
   async notesOf(cids: readonly CID[]): Promise<(string | undefined)[]> {
     return this.#hasAny ? this.#rows.getMany(cids.map(({ bytes }) => bytes)) : []
   }
 
-  /** Lists the CIDs in batches: all, or only those with the note `of`. @param options.after begins after it */
+  /**
+   * Yields the CIDs in batches. If `of` is given, only CIDs with that note are included.
+   *
+   * @param options.after resumes the listing after this CID
+   */
   async *list({
     of,
     after,

@@ -1,4 +1,7 @@
-/** Contents that must be on this node, and of which chunks are or may be missing on its disk. */
+/**
+ * Tracks incomplete objects: those that must be stored on this node but have, or may have, missing
+ * chunks.
+ */
 import type { CID } from 'multiformats/cid'
 import { cidOfBytes } from '../../content/index.js'
 import { wholePage } from '../../leveldb/index.js'
@@ -9,13 +12,17 @@ const EMPTY = new Uint8Array(0)
 const ADDED_TOGETHER = 10_000
 const NEXT_SEQUENCE = 'next-sequence'
 
+/** The persistent set of objects that this node must hold but may not have all chunks of. */
 export class IncompleteContents {
   readonly #meta: MetaDb
-  /** Keys are CIDs in binary form. The values are empty. */
+  /** The set of incomplete objects. Keys are CIDs in binary form, and values are empty. */
   readonly #rows: ReturnType<typeof rowsOf>
   readonly #disk: ReturnType<typeof diskOf>
   readonly #onLoss = new Set<() => void>()
-  /** False while the table is empty, which is the usual case: then nothing is deleted from it. */
+  /**
+   * False while the table is empty, which is the usual case, so that lookups and deletions can be
+   * skipped.
+   */
   #hasAny = false
 
   constructor(meta: MetaDb) {
@@ -24,48 +31,60 @@ export class IncompleteContents {
     this.#disk = diskOf(meta)
   }
 
-  /** Call it before all other methods. */
+  /** Checks whether the table has any rows. Call it before any other method. */
   async load(): Promise<void> {
     this.#hasAny = (await this.#rows.keys({ limit: 1 }).all()).length > 0
   }
 
+  /** Adds a write to `batch` that marks an object as incomplete. */
   put(batch: MetaBatch, cid: CID): void {
     this.#hasAny = true
     batch.put(cid.bytes, EMPTY, { sublevel: this.#rows })
   }
 
+  /** Adds a write to `batch` that clears an object's incomplete mark. */
   delete(batch: MetaBatch, cid: CID): void {
     if (this.#hasAny) batch.del(cid.bytes, { sublevel: this.#rows })
   }
 
-  /** Synced, because the next start may not look at these contents again. */
+  /**
+   * Marks objects as incomplete. The write is synced, because the next startup may not check these
+   * objects again.
+   */
   async add(cids: readonly CID[]): Promise<void> {
     const batch = this.#meta.batch()
     for (const cid of cids) this.put(batch, cid)
     await batch.write({ sync: true })
   }
 
-  /** Lists the first `limit` contents after `after`, in byte order of their CIDs. */
+  /**
+   * Returns up to `limit` incomplete objects after the CID `after`, in byte order of their CIDs.
+   */
   async list({ limit, after }: { limit: number; after?: CID }): Promise<CID[]> {
     const range = after === undefined ? {} : { gt: after.bytes }
     const rows = await wholePage<Uint8Array, Uint8Array>(this.#rows, { limit, ...range })
     return rows.map(([key]) => cidOfBytes(key))
   }
 
+  /** Checks whether each object is marked as incomplete. */
   async includes(cids: readonly CID[]): Promise<boolean[]> {
     if (!this.#hasAny) return cids.map(() => false)
     const rows = await this.#rows.getMany(cids.map(({ bytes }) => bytes))
     return rows.map((row) => row !== undefined)
   }
 
-  /** Adds the position of the chunk store to a batch that changes what must be on the disk. */
+  /**
+   * Records the chunk store's next sequence number in a batch that changes what this node must
+   * store. See {@link checkDisk}.
+   */
   noteSequence(batch: MetaBatch, nextSequence: number): void {
     batch.put(NEXT_SEQUENCE, String(nextSequence), { sublevel: this.#disk })
   }
 
   /**
-   * Sequences only grow. So if the next one is smaller than the noted one, the disk was replaced,
-   * emptied or restored from a copy, and each of the `placed` contents may be incomplete.
+   * Marks all `placed` objects as incomplete if the disk has been rolled back. Sequence numbers
+   * only increase, so a next sequence number below the recorded one means that the disk was
+   * replaced, emptied or restored from a backup.
    */
   async checkDisk(nextSequence: number, placed: AsyncIterable<{ cid: CID }>): Promise<void> {
     const before = Number((await this.#disk.get(NEXT_SEQUENCE)) ?? 0)
@@ -74,14 +93,18 @@ export class IncompleteContents {
   }
 
   /**
-   * The listener is called when a disk was lost while the node runs. Returns a function that removes it.
+   * Registers a listener that is called when a disk is lost while the node is running. Returns a
+   * function that removes the listener.
    */
   onLoss(listener: () => void): () => void {
     this.#onLoss.add(listener)
     return () => void this.#onLoss.delete(listener)
   }
 
-  /** Adds contents durably, because the loss of a disk is noticed only once. */
+  /**
+   * Marks all given objects as incomplete and notifies the loss listeners. The writes are synced,
+   * because the loss of a disk is detected only once.
+   */
   async addAll(placed: AsyncIterable<{ cid: CID }>): Promise<void> {
     let cids: CID[] = []
     for await (const { cid } of placed) {

@@ -15,25 +15,31 @@ interface Row {
   purpose: string
   subject?: string
   startSequence: number
-  /** Set when the lease was left behind: it doesn't cover chunks stored from this sequence on. */
+  /**
+   * Set once the lease is suspended. The lease doesn't cover chunks with this sequence number or a
+   * higher one.
+   */
   endSequence?: number
   expiresAt: number
   ttlMs: number
 }
 
 /**
- * Largest number of digests that one lease holds in memory, at about 300 bytes each. A publish of
- * a hundred million chunks that are all stored already must not take gigabytes. Beyond this
- * number they move into a Bloom filter. That isn't saved: after a restart, such a lease covers all
- * chunks that were stored before.
+ * Maximum number of digests that a lease holds in memory, at about 300 bytes each. Without a limit,
+ * publishing a hundred million chunks that are already stored would take gigabytes.
+ *
+ * Beyond the limit, the digests move into a Bloom filter. The filter isn't persisted, so after a
+ * restart such a lease covers all chunks that were stored earlier.
  */
 const PROTECTED_MAX = 200_000
 /**
- * A lease with more new chunks than this covers all that are stored while it is open, also those of other operations.
- * Their space then comes back only when it has ended.
+ * Maximum number of new chunks that a lease tracks individually. Beyond it, the lease covers every
+ * chunk stored while it is open, including those of other operations, whose space then can't be
+ * reclaimed until the lease is released.
  */
 const NEW_MAX = 16_384
 
+/** Opens, persists and expires the leases that protect chunks from garbage collection. */
 export class Leases {
   readonly #meta: MetaDb
   readonly #rows: ReturnType<typeof rowsOf>
@@ -41,7 +47,10 @@ export class Leases {
   readonly #clock: Clock
   readonly #nextSequence: () => number
   readonly #held = new Map<string, HeldLease>()
-  /** Leases that ended during a sweep. They go on protecting their chunks until the sweep ends. */
+  /**
+   * Leases that were released during a sweep. They continue to protect their chunks until the sweep
+   * finishes.
+   */
   #endedDuringSweep: HeldLease[] = []
   #sweeps = 0
 
@@ -53,6 +62,7 @@ export class Leases {
     this.#nextSequence = nextSequence
   }
 
+  /** Loads the leases that an earlier process persisted, and marks them as suspended. */
   async load(): Promise<void> {
     const endSequence = this.#nextSequence()
     for await (const [id, text] of this.#rows.iterator()) {
@@ -70,6 +80,10 @@ export class Leases {
     }
   }
 
+  /**
+   * Opens a lease that starts at the store's current sequence number, and persists it unless it is
+   * volatile.
+   */
   async open({ ttlMs, purpose, subject = '', isOptional, isVolatile }: LeaseInit): Promise<Lease> {
     const startSequence = this.#nextSequence()
     const expiresAt = this.#clock.now() + ttlMs
@@ -84,10 +98,12 @@ export class Leases {
     return lease
   }
 
+  /** Returns the lease with this id, or undefined if it has been released or never existed. */
   withId(id: string): Lease | undefined {
     return this.#held.get(id)
   }
 
+  /** Returns all current leases, including suspended ones. */
   all(): Lease[] {
     return [...this.#held.values()]
   }
@@ -112,8 +128,8 @@ export class Leases {
     return part
   }
 
-  // Not synced: the row matters only after a crash of the process. A power cut that loses it also
-  // loses the unsynced chunks that it protects.
+  // The write is not synced, because the row only matters after a process crash. A power failure
+  // that loses the row also loses the unsynced chunks that it protects.
   #save(lease: HeldLease): Promise<void> {
     lease.hasRow = true
     return this.#rows.put(lease.id, JSON.stringify(lease.savedRow))
@@ -157,6 +173,10 @@ export class Leases {
     await this.#flush(lease)
   }
 
+  /**
+   * Releases expired leases. A lease that was last used while the clock was wrong gets a new expiry
+   * time instead.
+   */
   async expire(): Promise<void> {
     const now = this.#clock.now()
     for (const lease of [...this.#held.values()]) {
@@ -170,17 +190,27 @@ export class Leases {
     }
   }
 
-  /** From now until {@link endSweep}, leases that end go on protecting their chunks. */
+  /**
+   * Starts a sweep. Until {@link endSweep}, leases that are released continue to protect their
+   * chunks.
+   */
   beginSweep(): void {
     this.#sweeps++
   }
 
+  /**
+   * Finishes a sweep. When no sweep is left, the leases that were released in the meantime stop
+   * protecting their chunks.
+   */
   endSweep(): void {
     this.#sweeps--
     if (this.#sweeps === 0) this.#endedDuringSweep = []
   }
 
-  /** Whether a lease protects chunks of this range because of the time at which they were stored. */
+  /**
+   * Checks whether any lease was open while chunks in this sequence range were stored, and may
+   * therefore protect them.
+   */
   overlap({ from, to }: SequenceRange): boolean {
     return [...this.#held.values(), ...this.#endedDuringSweep].some(
       ({ row: { startSequence, endSequence = Number.POSITIVE_INFINITY } }) =>
@@ -199,9 +229,12 @@ export interface LeaseInit {
   ttlMs: number
   purpose: string
   subject?: string
-  /** True if the lease need not outlive the process, so that a full disk is no error. */
+  /**
+   * True if the lease doesn't have to survive a restart, so that failing to persist it on a full
+   * disk is not an error.
+   */
   isOptional?: boolean
-  /** True if the lease ends with the process. It is then not written to the disk. */
+  /** True if the lease lasts only as long as the process and is not written to disk. */
   isVolatile?: boolean
 }
 
@@ -219,17 +252,20 @@ class HeldLease implements Lease {
   readonly #owner: LeaseOwner
   readonly #protected = new Set<string>()
   readonly #unsaved = new Map<string, Digest>()
-  /** The digests for which `#protected` had no room. */
+  /** A Bloom filter of the digests that no longer fit in `#protected`. */
   #overflow: DigestFilter | undefined
-  /** The chunks that were not stored before. Undefined if there were too many. */
+  /**
+   * Digests of the new chunks that were stored under this lease. Undefined once there are more than
+   * `NEW_MAX`.
+   */
   #new: Set<string> | undefined = new Set()
   isOptional = false
-  /** Set for a part of another lease. */
+  /** The parent lease, if this lease was created by `part`. */
   whole: HeldLease | undefined
   readonly parts = new Set<HeldLease>()
-  /** False while the lease is only in memory. */
+  /** True once the lease has been written to the database. */
   hasRow = false
-  /** True when the database has digests of this lease. */
+  /** True once any of the lease's digests have been written to the database. */
   saved = false
 
   constructor(id: string, row: Row, owner: LeaseOwner) {
@@ -304,7 +340,7 @@ class HeldLease implements Lease {
     return this.#protected.has(key) || this.#overflow?.mayHave(key) === true
   }
 
-  /** Whether it covers nothing that was stored before `sequence`. */
+  /** Checks whether the lease covers no chunk that was stored before `sequence`. */
   isEmpty(sequence: number): boolean {
     return this.savedRow.startSequence >= sequence && this.#protected.size === 0
   }

@@ -1,6 +1,6 @@
 /**
- * The `meta/` database: small records of one node, in sublevels (pins, reference counts, leases).
- * Other modules get their own sublevels from the composition root.
+ * Opens the `meta/` database, which holds a node's small local records (pins, reference counts,
+ * leases) in sublevels. Other modules receive their own sublevels from the composition root.
  */
 import { existsSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
@@ -19,49 +19,74 @@ import { type Log, silentLog } from '../../observability/index.js'
 import { REPAIR_HINT } from '../chunks/volumes.js'
 import { type RootRow, RootsCopy } from './roots-copy.js'
 
-/** A wrong row in these sublevels could delete a needed chunk. */
+/**
+ * The sublevels that are stored twice, because a corrupt row in them could cause a needed chunk to
+ * be deleted.
+ */
 const MIRRORED = ['refs', 'pins', 'placed', 'former', 'kept']
-/** Nothing else records which chunks these sublevels keep. The others can be rebuilt, or matter only for a while. */
+/**
+ * The sublevels whose rows are the only record of which chunks they keep. The other sublevels can
+ * be rebuilt or are only needed temporarily.
+ */
 export const IRREPLACEABLE = ['pins', 'former']
-/** In the directory of the database. It says what is corrupt, because LevelDB may remove that file. */
+/**
+ * Name of the file, in the database folder, that records detected corruption. It is needed because
+ * LevelDB may delete the corrupt file itself.
+ */
 export const DAMAGED_FILE = 'DAMAGED'
-/** In the directory of a rebuilt database that may be missing irreplaceable rows, until a person has accepted that. */
+/**
+ * Name of the flag file that marks a rebuilt database as possibly missing irreplaceable rows, until
+ * the user accepts the loss.
+ */
 export const UNCONFIRMED_FILE = 'UNCONFIRMED'
-/** The ending of the directory in which a repair builds the new database. */
+/** Suffix of the folder in which a repair builds the new database. */
 export const REPAIRED = '.repaired'
-/** Of the tables, a start checks this much. */
+/** Number of bytes of tables to verify at startup and in each scrub step. */
 const SCRUB_STEP_BYTES = 4 * 2 ** 20
 
 /** The `meta/` database of a node, with UTF-8 keys. See docs/internals/formats.md#meta. */
 export type MetaDb = ReopeningLevel<string, Uint8Array> & {
-  /** The damage that was found, also before this start. No chunk may be freed until it is repaired. */
+  /**
+   * Returns the corruption that was detected in this or an earlier run, if any. No chunk may be
+   * freed until it is repaired.
+   */
   damage(): DpsError | undefined
-  /** Reads the tables now: all, or those with some keys. @throws DATA_LOSS, UNAVAILABLE */
+  /**
+   * Verifies the tables now, either all of them or those that overlap the given key ranges.
+   *
+   * @throws DATA_LOSS if the database is corrupt, or UNAVAILABLE if a table can't be read
+   */
   scrub: Scrubbed['scrub']
 }
 
 export interface MetaComponents {
   log?: Log
-  /** Tries to free space after a write has failed. */
+  /** Tries to free up disk space after a write has failed. */
   makeRoom?: (neededBytes: number) => Promise<unknown>
-  /** Verifies all tables before the database is opened. @default false */
+  /**
+   * Verifies all tables before the database is opened.
+   * @default false
+   */
   verifiesAll?: boolean
 }
 
-/** One write of a batch. Each sublevel encodes its own keys and values. */
+/** One operation in a batched write to `meta/`. Each sublevel encodes its own keys and values. */
 export type MetaRow = AbstractBatchOperation<MetaDb, string | Uint8Array, string | Uint8Array>
 
-/** A sublevel whose keys and values are bytes. */
+/** Returns a sublevel of `meta/` with binary keys and values. */
 export function bytesTable(meta: MetaDb, name: string) {
   return meta.sublevel<Uint8Array, Uint8Array>(name, { keyEncoding: 'view', valueEncoding: 'view' })
 }
 
-/** A sublevel whose keys and values are text. */
+/** Returns a sublevel of `meta/` with UTF-8 keys and values. */
 export function textTable(meta: MetaDb, name: string) {
   return meta.sublevel<string, string>(name, { keyEncoding: 'utf8', valueEncoding: 'utf8' })
 }
 
-/** A mirrored sublevel and its copy, as bytes. Only for listing. */
+/**
+ * Returns a mirrored sublevel and its mirror, both with binary keys and values. Use them only for
+ * listing.
+ */
 export function bothCopies(meta: MetaDb, name: string) {
   const encodings = { keyEncoding: 'view', valueEncoding: 'view' }
   return [name, [MIRROR, name]].map((path) =>
@@ -70,10 +95,11 @@ export function bothCopies(meta: MetaDb, name: string) {
 }
 
 /**
- * Opens the database, and creates it if needed. Its tables are scrubbed until `db.close()`. A node calls
- * `openOrRepairMeta` instead.
+ * Opens the `meta/` database, creating it if necessary, and scrubs its tables in the background
+ * until `db.close()`. A node should call `openOrRepairMeta` instead.
  *
- * @throws FAILED_PRECONDITION (exit 11) when another process uses it; DATA_LOSS when one of its files is corrupt
+ * @throws FAILED_PRECONDITION (exit code 11) if another process is using the database, or DATA_LOSS
+ *   if one of its files is corrupt
  */
 export async function openMeta(
   path: string,
@@ -84,7 +110,8 @@ export async function openMeta(
   await mark.load()
   const onMismatch = (sublevel: string) =>
     mark.note(`${path} is corrupt: a row of "${sublevel}" differs from its copy`)
-  // A row and its copy are in the same log, so the next start must notice if that log has lost its end.
+  // A row and its copy are in the same log, so the next startup must be able to detect that the log
+  // was truncated.
   const onWritten = (sublevels: ReadonlySet<string>) =>
     IRREPLACEABLE.some((name) => sublevels.has(name))
       ? Promise.all([scrubbed.noteLogEnd(), copy.outdate()]).then(() => {})
@@ -116,7 +143,7 @@ export async function openMeta(
   const [{ scrub }, closeLevel] = [scrubbed, scrubbed.close.bind(scrubbed)]
   const db: MetaDb = Object.assign(scrubbed as ReopeningLevel<string, Uint8Array>, {
     damage: () => mark.damage,
-    // The rows can't be read any more once the closing has begun.
+    // Flush the copy first, because the rows can't be read once closing has started.
     close: () => copy.flush().then(closeLevel),
     scrub: (options) => mark.after(scrub(options)),
   } satisfies Partial<MetaDb>)
@@ -125,7 +152,7 @@ export async function openMeta(
   return db
 }
 
-/** Remembers the first damage, also over restarts. */
+/** Records the first corruption that is detected, and persists it across restarts. */
 class DamageMark {
   readonly #path: string
   readonly #log: Log
@@ -152,7 +179,11 @@ class DamageMark {
     return this.#set(unrepaired(message))
   }
 
-  /** Waits for a check. @throws the damage, also if the check didn't find it */
+  /**
+   * Waits for a check to finish.
+   *
+   * @throws the recorded corruption error, even if this check didn't detect it
+   */
   async after(check: Promise<void>): Promise<void> {
     await check.finally(() => {
       if (this.damage !== undefined) throw this.damage

@@ -1,36 +1,52 @@
-/** Options of the methods of `References`. */
+/** Option types for the methods of `References`. */
 import type { CID } from 'multiformats/cid'
 import type { AbortOptions } from '../../base/index.js'
 import type { Lease } from '../lease.js'
 
 export interface PinOptions extends AbortOptions {
   name?: string
-  /** Lifetime of the pin. 0 or absent: it never expires. */
+  /** Lifetime of the pin, in milliseconds. If it is 0 or absent, the pin never expires. */
   ttlMs?: number
   /**
-   * A lease that covers everything the CID leads to; release it after the pin is written. Without
-   * a lease, a running collection frees nothing until the pin is counted.
+   * A lease that covers everything reachable from the CID. Release it after the pin has been
+   * written. Without a lease, a running garbage collection frees nothing until the pin has been
+   * counted.
    */
   lease?: Lease
 }
 
 export interface PlaceOptions extends AbortOptions {
-  /** Same as {@link PinOptions.lease}. */
+  /** A lease that covers all chunks of the objects. See {@link PinOptions.lease}. */
   lease?: Lease
-  /** Whether peers outside of the cluster may read them. @default false */
+  /**
+   * Whether peers outside the cluster may read the objects.
+   * @default false
+   */
   isPublic?: boolean
-  /** Whether they are only segments of other files, and don't count as files. @default false */
+  /**
+   * Whether the objects are only segments of other files, and therefore don't count as files.
+   * @default false
+   */
   isSegment?: boolean
-  /** Whether all of their chunks are stored here. @default as before; true for new placements */
+  /**
+   * Whether all chunks of the objects are stored on this node.
+   * @default unchanged for existing placements, and true for new ones
+   */
   isComplete?: boolean
 }
 
 export interface UnplaceOptions extends AbortOptions {
-  /** Id of the cluster that placed them, if this node has left it. The contents then stay here. */
+  /**
+   * Id of the cluster that placed the objects, if this node has left that cluster. The objects are
+   * then retained on this node.
+   */
   former?: string
 }
 
 export interface ReleaseOptions extends AbortOptions {
-  /** Returns those that are released. @default all */
+  /**
+   * Selects which CIDs of a batch to release.
+   * @default all of them
+   */
   select?(cids: CID[]): Promise<CID[]>
 }

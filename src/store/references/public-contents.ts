@@ -1,8 +1,9 @@
 /**
- * Knows which chunks peers outside of the cluster may read: all that a public root leads to.
+ * Tracks which chunks peers outside the cluster may read: everything that is reachable from a
+ * public root.
  *
- * The chunks are counted in the background after each change of the roots. So a request costs one
- * lookup and never has to walk a manifest.
+ * Reference counts are updated in the background after each change to the roots, so a request costs
+ * one lookup and never has to walk a manifest.
  */
 import {
   type AbortOptions,
@@ -30,13 +31,23 @@ export interface PublicContentsInit {
   log: Log
 }
 
-/** Present when the counts were made from all roots. Missing at first, and during a recount. */
+/**
+ * Key of the flag that shows that the counts cover all roots. It is absent initially and during a
+ * recount.
+ */
 const COUNTED = 'counted'
-/** Delay before the next attempt after a disk error, or when a manifest could not be read. */
+/** Delay before retrying after a disk error or an unreadable manifest. */
 const RETRY_MS = 30_000
-/** Delay before a fetched copy is counted. Until then, the user who fetched it is usually still reading it. */
+/**
+ * Delay before a fetched copy is counted. During this time, the user who fetched it is usually
+ * still reading it.
+ */
 const UNHURRIED_MS = 10_000
 
+/**
+ * Maintains reference counts from the public roots, and uses them to check whether a chunk is
+ * public.
+ */
 export class PublicContents {
   readonly #meta: MetaDb
   readonly #init: PublicContentsInit
@@ -45,15 +56,14 @@ export class PublicContents {
   readonly #flags: ReturnType<typeof flagsOf>
   readonly #stopping = new AbortController()
   /**
-   * Number of root changes so far. The next field says up to which change the counts are
-   * complete.
+   * Number of changes to the roots so far. `#settled` is the last change that the counts include.
    */
   #changes = 1
   #settled = 0
   #isStarted = false
-  /** True if a change may be waiting for the worker's timer. */
+  /** True if a change may be waiting for the worker's timer before it is counted. */
   #isDeferred = false
-  /** True when the last count lacks manifests that could not be read. */
+  /** True if the last count is incomplete because some manifests could not be read. */
   #isIncomplete = false
   readonly #worker: PacedWorker
   readonly #settling = new SerialQueue()
@@ -66,8 +76,8 @@ export class PublicContents {
     this.#flags = flagsOf(meta)
     this.#counts = new ReferenceCounts(meta, store, {
       name: 'public',
-      // Not synced: peers wait for content that was just published, and a wrong count loses no
-      // data.
+      // These writes are not synced, because peers are waiting for newly published data and a wrong
+      // count causes no data loss.
       sync: false,
       areRoots: init.areRoots,
       exclusive: init.exclusive,
@@ -81,12 +91,13 @@ export class PublicContents {
     })
   }
 
-  /** Starts counting in the background, now and after each change. */
+  /** Starts the background worker, which updates the counts now and after each change. */
   start(): void {
     this.#isStarted = true
     this.#worker.start()
   }
 
+  /** Stops the background worker and cancels the lookups that are waiting for it. */
   async stop(): Promise<void> {
     this.#isStarted = false
     this.#stopping.abort(new DpsError('CANCELLED', 'the node is stopping'))
@@ -95,14 +106,18 @@ export class PublicContents {
   }
 
   /**
-   * Adds a request to count `root` to the batch that changes it. Call {@link changed} after
-   * writing it.
+   * Adds a request to recount `root` to the batch that modifies it. Call {@link changed} after
+   * writing the batch.
    */
   requestCount(batch: MetaBatch, root: RootDigest): void {
     this.#counts.requestCount(batch, root)
   }
 
-  /** @param isUrgent false lets the counting wait for some seconds, unless a lookup needs it sooner */
+  /**
+   * Notifies the worker that the public roots have changed.
+   *
+   * @param isUrgent false defers the counting by a few seconds, unless a lookup needs it sooner
+   */
   changed({ isUrgent = true } = {}): void {
     this.#changes++
     if (isUrgent) this.#wake()
@@ -118,8 +133,8 @@ export class PublicContents {
   }
 
   /**
-   * Tells for each digest whether it is public. If some are not known to be public while counting
-   * goes on, it waits at most `waitMs`; then they count as private.
+   * Checks whether each chunk is public. If counting is still in progress, it waits up to `waitMs`
+   * for chunks that are not yet known to be public, and then treats them as private.
    */
   async includes(
     digests: readonly Digest[],
@@ -128,7 +143,7 @@ export class PublicContents {
     const deadline = performance.now() + waitMs
     while (true) {
       const isSettled = this.#settled === this.#changes
-      // Registered before the lookup, so that no round is missed between the two.
+      // Register before the lookup, so that a round that finishes in between is not missed.
       const round = isSettled
         ? undefined
         : new Promise<void>((resolve) => this.#waiting.push(resolve))
@@ -145,7 +160,9 @@ export class PublicContents {
     }
   }
 
-  /** Counts all changes so far. Manifests that can't be read are tried again later. */
+  /**
+   * Brings the counts up to date with all changes so far. Unreadable manifests are retried later.
+   */
   settle(options: AbortOptions = {}): Promise<void> {
     return this.#settling.run(() => this.#settle(options))
   }
@@ -154,7 +171,7 @@ export class PublicContents {
     while (this.#settled < this.#changes) {
       const changes = this.#changes
       const isCounted = (await this.#flags.get(COUNTED)) !== undefined
-      // The first full count can wait until this node serves peers.
+      // The initial full count can wait until this node starts serving peers.
       if (!isCounted && !this.#isStarted) return
       if (!isCounted || this.#counts.needsRecount) await this.#recount(options)
       const unreadable = await this.#counts.settle(options)

@@ -1,15 +1,29 @@
-/** Tracks which contents are being read. Their chunks stay until the readers are done. */
+/**
+ * Tracks which objects are being read, so that their chunks are kept until all readers have
+ * finished.
+ */
 export class Readers {
-  /** By digest. `isUnreferenced` is true once nothing but its readers keeps the content. */
+  /**
+   * Reader counts, keyed by `digestKey`. `isUnreferenced` becomes true once only the readers are
+   * keeping the object.
+   */
   readonly #reading = new Map<string, { count: number; isUnreferenced: boolean }>()
   readonly #onUnused: () => void
 
-  /** @param onUnused called when a content has lost its last reader, and nothing else keeps it */
+  /**
+   * Creates a tracker with no active readers.
+   *
+   * @param onUnused called when the last reader of an otherwise unreferenced object finishes
+   */
   constructor(onUnused: () => void) {
     this.#onUnused = onUnused
   }
 
-  /** @returns a function that ends the read; call it once */
+  /**
+   * Registers a reader for the object with this `digestKey`.
+   *
+   * @returns a function that unregisters the reader. Call it exactly once
+   */
   begin(key: string): () => void {
     const reading = this.#reading.get(key) ?? { count: 0, isUnreferenced: false }
     this.#reading.set(key, reading)
@@ -22,7 +36,12 @@ export class Readers {
     }
   }
 
-  /** Call it when nothing else keeps the content. @returns whether a reader uses it */
+  /**
+   * Records that only its readers, if any, still keep an object. Call it when the object is no
+   * longer a root.
+   *
+   * @returns whether the object is being read
+   */
   keepUnreferenced(key: string): boolean {
     const reading = this.#reading.get(key)
     if (reading !== undefined) reading.isUnreferenced = true

@@ -1,15 +1,22 @@
 /**
  * Counts how many stored manifests and roots refer to each digest.
  *
- * There are two instances: one counts from everything that is kept, for garbage collection. The
- * other counts from everything that is public, for serving peers outside of the cluster.
+ * There are two instances. One counts from all kept roots, for garbage collection. The other counts
+ * from all public roots, for serving peers outside the cluster.
  *
- * The table has one entry for each referenced digest. It says how many edges lead there from
+ * The counts table has one entry per referenced digest. The entry records the number of edges from
  * counted manifests, whether the digest is a root, and whether it is a manifest whose own edges
- * are counted (`expanded`). A manifest should be expanded exactly while something refers to it as a
- * manifest: the index of a segmented file lists manifests as chunks, and keeps nothing below them.
- * Where that is not so, the work table lists the digest. One round does a part of this work and
- * writes all its results in one batch, so a crash never leaves half a round.
+ * have been counted (`expanded`).
+ *
+ * The invariant is that a manifest is expanded if and only if something refers to it as a manifest.
+ * The distinction matters because the index of a segmented file lists manifests as plain chunks,
+ * which doesn't keep their children. Any digest that violates the invariant is listed in the work
+ * table.
+ *
+ * Counting is deferred: changing a root only adds a row to the work table in the same batch, so it
+ * doesn't have to walk the root's manifests. The work is done later in rounds of bounded size. Each
+ * round writes all its results in one batch, so a crash never leaves a round half done. If a
+ * manifest is lost before its edges have been subtracted, everything is recounted from the roots.
  */
 import type { CID } from 'multiformats/cid'
 import type { AbortOptions } from '../../base/index.js'
@@ -29,7 +36,10 @@ import { wholePage } from '../../leveldb/index.js'
 import type { ChunkStore } from '../chunks/chunk-store.js'
 import { bytesTable, type MetaDb, type MetaRow } from './meta.js'
 
-/** Limits of one round: they bound the size of its batch and the memory for its manifests. */
+/**
+ * Maximum number of work items per round. Together with the byte limit below, it bounds a round's
+ * batch size and the memory for its manifests.
+ */
 export const ROUND_ITEMS_MAX = 256
 const ROUND_MANIFEST_BYTES_MAX = 8 * 1024 * 1024
 const ENTRY_BYTES = 9
@@ -41,50 +51,57 @@ const MANIFEST = 4
 
 interface Entry {
   edges: number
-  /** Those of the edges that refer to it as a manifest. */
+  /** Number of edges that refer to the digest as a manifest, which is a subset of `edges`. */
   manifestEdges: number
   isRoot: boolean
   expanded: boolean
   manifest: boolean
-  /** False if the table has no entry. */
+  /** Whether the counts table already has an entry for the digest. */
   isSaved: boolean
 }
 
-/** A digest that is kept or public by itself, not because a manifest refers to it. */
+/** A digest that is kept or public in its own right, and not because a manifest refers to it. */
 export interface RootDigest {
   digest: Digest
   kind: ChunkKind
 }
 
 export interface ReferenceCountsInit {
-  /** Prefix of the table names: `name` holds the counts, `name-work` the pending work. */
+  /** Base name of the tables: `name` holds the counts, and `name-work` holds the pending work. */
   name: string
   areRoots(digests: readonly Digest[]): Promise<boolean[]>
   /**
-   * Whether a reader uses this digest now. It then counts as a root, and stays in the work table.
+   * Checks whether a digest is currently being read. If so, it counts as a root and stays in the
+   * work table.
    */
   isRead?(key: string): boolean
-  /** Runs `work` while no root can change: a change during a round would be lost. */
+  /**
+   * Runs `work` while changes to the roots are blocked, because a change during a round would be
+   * lost.
+   */
   exclusive<T>(work: () => Promise<T>): Promise<T>
-  /** Called when a digest that nothing referred to is referenced now. */
+  /** Called when a previously unreferenced digest gains a reference. */
   onReferenced?(key: string): void
-  /** Returns further rows for the batch in which these digests lose their last reference, or get their first one. */
+  /**
+   * Returns additional rows to write in the same batch in which digests lose their last reference
+   * (`released`) or gain their first one (`referenced`).
+   */
   rowsFor?(released: readonly Digest[], referenced: readonly Digest[]): Promise<MetaRow[]>
   /**
-   * Whether each round is synced to disk. Needed where a power cut that loses an earlier round
-   * but keeps a later one could lead to the deletion of a needed chunk.
+   * Whether to sync each round to disk. This is required if a power failure that loses an earlier
+   * round but keeps a later one could cause a needed chunk to be deleted.
    */
   sync: boolean
-  /** Called after each round, when its result can be read. */
+  /** Called after each round, once its results are readable. */
   onRound?(): void
 }
 
 interface Round {
-  /** The last digest that this round handled. */
+  /** The last digest that this round processed. */
   last: Digest
   /** Digests for which this round added new work. */
   newWork: Digest[]
-  /** True when some digest lost a reference. */
+  /** True if any digest lost a reference in this round. */
   released: boolean
   unreadable: DpsError[]
 }
@@ -93,6 +110,7 @@ export type MetaBatch = ReturnType<typeof batchOf>
 
 export type CountsStore = Pick<ChunkStore, 'get' | 'info'>
 
+/** Maintains persistent reference counts for all chunks that are reachable from a set of roots. */
 export class ReferenceCounts {
   readonly #meta: MetaDb
   readonly #store: CountsStore
@@ -100,8 +118,8 @@ export class ReferenceCounts {
   readonly #entries: ReturnType<typeof bytesTable>
   readonly #work: ReturnType<typeof bytesTable>
   /**
-   * True when a manifest was deleted before its edges were subtracted, or a recount has not ended: everything must be
-   * recounted.
+   * True if everything must be recounted, because a manifest was deleted before its edges were
+   * subtracted or a recount has not finished.
    */
   #needsRecount = false
 
@@ -113,21 +131,22 @@ export class ReferenceCounts {
     this.#work = bytesTable(meta, `${init.name}-work`)
   }
 
-  /** Adds to `batch`, which changes a root, a request to count that root again. */
+  /** Adds a request to recount a root to the batch that modifies that root. */
   requestCount(batch: MetaBatch, { digest, kind }: RootDigest): void {
     batch.put(digest, workOf(kind === 'manifest'), { sublevel: this.#work })
   }
 
   /**
-   * Does all pending work that can be done.
-   * @returns one error for each referenced manifest that cannot be read; its work stays pending.
+   * Processes as much of the pending work as possible.
+   *
+   * @returns an error for each referenced manifest that can't be read. Its work stays pending
    */
   async settle({ signal }: AbortOptions): Promise<DpsError[]> {
     while (true) {
       const unreadable: DpsError[] = []
       let after: Digest | undefined
-      // True when a round added work at digests that this pass has already handled. Work that pin
-      // changes add meanwhile is left to the next call, so that this one ends.
+      // True if a round added work for digests that this pass has already processed. Work added by
+      // concurrent pin changes is left to the next call, so that this call terminates.
       let hasEarlierWork = false
       let released = false
       while (true) {
@@ -140,16 +159,15 @@ export class ReferenceCounts {
         hasEarlierWork ||= round.newWork.some((digest) => compareDigests(digest, last) <= 0)
         released ||= round.released
       }
-      // After a release, the unreadable manifests may no longer be referenced: look at them
-      // again.
+      // After a release, the unreadable manifests may no longer be referenced, so check them again.
       if (!hasEarlierWork && !(released && unreadable.length > 0)) return unreadable
     }
   }
 
   /**
-   * Does one round of the pending work at the digests after `after`.
+   * Runs one round of pending work, starting after the digest `after`.
    *
-   * @returns undefined if fewer than `least` of them have work. Then it does nothing
+   * @returns undefined, without doing anything, if fewer than `least` digests have pending work
    */
   async nextRound(after: Digest | undefined, least = 1): Promise<Round | undefined> {
     const page = { ...(after && { gt: after }), limit: ROUND_ITEMS_MAX }
@@ -161,7 +179,10 @@ export class ReferenceCounts {
     return round
   }
 
-  /** Lists the needed blocks that have pending work. They and their children may be missing in the counts. */
+  /**
+   * Lists the needed blocks that have pending work. These blocks and their children may be missing
+   * from the counts.
+   */
   async uncounted(): Promise<CID[]> {
     const rows = await this.#work.iterator().all()
     const digests = rows.map(([digest]) => digest)
@@ -172,6 +193,7 @@ export class ReferenceCounts {
       .map(([digest, work]) => cidOf(work[0] === MANIFEST ? 'manifest' : 'chunk', digest))
   }
 
+  /** Whether the counts are unreliable and must be rebuilt with {@link recount}. */
   get needsRecount(): boolean {
     return this.#needsRecount
   }
@@ -203,7 +225,7 @@ export class ReferenceCounts {
       bytes += infos[i]?.sizeBytes ?? 0
       return i === 0 || bytes <= ROUND_MANIFEST_BYTES_MAX
     })
-    // All at once, so that they share calls of the database.
+    // Read the manifests concurrently, so that their database calls are batched.
     const manifests = await Promise.all(
       looked.map(([digest]) => {
         const entry = entries.get(digestKey(digest))!
@@ -273,8 +295,8 @@ export class ReferenceCounts {
           ? { type: 'del', sublevel: this.#entries, key: digest }
           : { type: 'put', sublevel: this.#entries, key: digest, value: encode(entry) },
       )
-      // This also covers digests that were finished in this round and then changed by another
-      // one.
+      // This also covers digests whose work was finished in this round, but whose counts another
+      // manifest then changed.
       if (isWanted(entry) !== entry.expanded) {
         newWork.push(digest)
         rows.push({ type: 'put', sublevel: this.#work, key: digest, value: workOf(true) })
@@ -315,11 +337,15 @@ export class ReferenceCounts {
   }
 
   /**
-   * Calculates what the release of roots would free, without changing anything. The returned function takes one more
-   * root, and returns the bytes that are then free in addition. Chunks that other contents share don't count.
+   * Simulates releasing roots without modifying anything. The returned function releases one more
+   * root on each call, and returns the additional bytes that this would free. Chunks that other
+   * objects still refer to don't count.
    */
   imagineReleases(): (root: Digest) => Promise<number> {
-    /** Only entries that have lost a reference and are still needed. */
+    /**
+     * The simulated entries. Only those that have lost a reference but are still needed are
+     * retained.
+     */
     const changed = new Map<string, Entry>()
     return async (root) => {
       let bytes = 0
@@ -347,20 +373,25 @@ export class ReferenceCounts {
     }
   }
 
+  /**
+   * Checks whether each digest is referenced according to the counts, which may not include pending
+   * work yet.
+   */
   async areReferenced(digests: readonly Digest[]): Promise<boolean[]> {
     const entries = await this.#entries.getMany([...digests])
     return entries.map((entry) => entry !== undefined)
   }
 
   /**
-   * Returns those of the digests that are roots, but have neither a count nor a pending request for one. A root and its
-   * request are written in one batch, so outside of a recount there are none unless the counts are wrong.
+   * Returns the given digests that are roots but have neither a count nor a pending request for
+   * one. A root and its request are written in the same batch, so outside a recount, any result
+   * means that the counts are wrong.
    */
   async overlookedRoots(digests: readonly Digest[]): Promise<Digest[]> {
     const areRoots = await this.#init.areRoots(digests)
     const roots = digests.filter((_, i) => areRoots[i])
     if (roots.length === 0) return []
-    // Only these rare suspects are checked again under the lock, because it blocks pins and placements.
+    // Recheck only these rare suspects under the lock, because it blocks pins and placements.
     return this.#init.exclusive(async () => {
       const [areStillRoots, entries, work] = await Promise.all([
         this.#init.areRoots(roots),
@@ -372,10 +403,10 @@ export class ReferenceCounts {
   }
 
   /**
-   * Deletes every count and requests a count of each root. If it fails, {@link needsRecount} is true, and the counts must
-   * not be used.
+   * Deletes all counts and requests a new count for every root. If it fails, {@link needsRecount}
+   * stays true and the counts must not be used.
    *
-   * @param finish the caller's last step, which records on disk that the recount has ended
+   * @param finish the caller's final step, which records on disk that the recount has finished
    */
   async recount(
     roots: AsyncIterable<RootDigest>,

@@ -1,8 +1,20 @@
 /**
  * Records why each chunk is kept and who may read it: pins, placements, shared copies and leases.
+ * The garbage collector may free a chunk only if nothing here keeps it.
  *
- * A sweep (one run of the collector) asks once more about each chunk in the same turn in which it
- * marks the chunk for deletion; see {@link Sweep}.
+ * A change to a root is written in one synced batch together with a request to update its reference
+ * counts, so a crash can't separate the two. The counts are updated later, by
+ * {@link References.settle}, because that requires reading manifests. Root changes and counting
+ * rounds share one serial queue.
+ *
+ * Because the counts lag behind the roots, they are not enough to justify a deletion. A sweep (one
+ * run of the collector) therefore checks each chunk again, synchronously, in the same event loop
+ * turn in which it marks the chunk for deletion. See {@link Sweep}. Between storing its chunks and
+ * having its root counted, an operation is protected by its lease. If a root is added without a
+ * lease, nothing is freed until that root has been counted.
+ *
+ * When in doubt, chunks are kept. Nothing is freed while `meta/` is corrupt, while a referenced
+ * manifest is unreadable, or while a caller of {@link References.keepEverything} is active.
  */
 import type { CID } from 'multiformats/cid'
 import {
@@ -46,34 +58,49 @@ import { UnreferencedChunks } from './unreferenced.js'
 export interface ReferencesComponents {
   meta: MetaDb
   store: Pick<ChunkStore, 'get' | 'info' | 'nextSequence' | 'listStored' | 'stats'>
-  /** False while a disk of the store is away or fails. @default always true */
+  /**
+   * Returns false while any of the store's disks is unavailable or failing.
+   * @default always true
+   */
   hasAllDisks?(): boolean
   clock?: Clock
   log?: Log
 }
 
 export interface ReferencesInit {
-  /** Whether this node serves other peers. If so, public chunks are counted. @default false */
+  /**
+   * Whether this node serves other peers. Public chunks are counted only if it does.
+   * @default false
+   */
   serves?: boolean
 }
 
-/** Largest number of new references that a sweep remembers. Beyond it, it frees nothing. */
+/**
+ * Maximum number of new references that a sweep tracks. Once the limit is reached, the sweep frees
+ * nothing more.
+ */
 const NEW_REFERENCES_MAX = 100_000
-/** These rows keep chunks too, but only for a short time. So their tables are checked instead. */
+/**
+ * Key ranges of short-lived rows that also keep chunks. They are not mirrored, so their tables are
+ * verified instead.
+ */
 const NOT_MIRRORED = ['!lease', '!refs-work!'].map((prefix) => ({
   gte: Buffer.from(prefix),
   lt: Buffer.from(prefix + '\xff'.repeat(DIGEST_BYTES), 'latin1'),
 }))
 
-/** The roots, reference counts and leases that decide which chunks garbage collection must keep. */
+/**
+ * Manages the roots, reference counts and leases that determine which chunks garbage collection
+ * must keep.
+ */
 export class References implements Part {
   readonly serviceId = 'references'
   /**
-   * Placed contents of which chunks are or may be missing. Those of which nothing is stored yet are
-   * only here: they are not kept before {@link References.place}.
+   * Placed objects that have, or may have, missing chunks. An object with no stored chunks yet is
+   * listed only here, and is not kept until {@link References.place} is called for it.
    */
   readonly incomplete: IncompleteContents
-  /** The stored chunks that nothing refers to. */
+  /** Tracks the stored chunks that have no references. */
   readonly unreferenced: UnreferencedChunks
   readonly #meta: MetaDb
   readonly #store: ReferencesComponents['store']
@@ -85,19 +112,25 @@ export class References implements Part {
   readonly uncollected: Uncollected
   readonly #leases: Leases
   readonly #counts: ReferenceCounts
-  /** Number of root changes so far. The next field is the last change that the counts include. */
+  /**
+   * Number of changes to the roots so far. `#settledChanges` is the last change that the counts
+   * include.
+   */
   #changes = 1
   #settledChanges = 0
-  /** The change after the last pin without a lease. The next field counts those being written. */
+  /**
+   * The value of `#changes` after the last pin without a lease. `#pinsWithoutLease` counts such
+   * pins that are still being written.
+   */
   #lastPinWithoutLease = 0
   #pinsWithoutLease = 0
   #unreadable: DpsError[] = []
-  /** Changes and counts roots, one at a time. */
+  /** Serialises changes to the roots and counting rounds. */
   readonly #changing = new SerialQueue()
   readonly #settling = new SerialQueue()
-  /** The callers that currently forbid freeing any chunk. */
+  /** The callers that are currently preventing all chunks from being freed. */
   readonly #keepers = new Callers()
-  // When a reader ends, its content must be counted again.
+  // When the last reader finishes, its object must be recounted.
   readonly #readers = new Readers(() => this.#changes++)
   readonly #newReferences = new Set<string>()
   readonly #onShare = new Set<(cid: CID) => Promise<void>>()
@@ -150,7 +183,10 @@ export class References implements Part {
     })
   }
 
-  /** Call it after the store has started. */
+  /**
+   * Loads the saved state, checks for a rolled-back disk, and resumes any pending recount. Call it
+   * after the chunk store has started.
+   */
   async start(): Promise<void> {
     await this.#leases.load()
     await this.#roots.load()
@@ -161,6 +197,7 @@ export class References implements Part {
     if (this.#serves) this.#public.start()
   }
 
+  /** Stops background counting and waits for pending changes to finish. */
   async stop(): Promise<void> {
     await this.#public.stop()
     await this.#settling.settled()
@@ -168,10 +205,10 @@ export class References implements Part {
   }
 
   /**
-   * Resolves when the pin is durable. Pinning again keeps the creation time and the later expiry,
-   * and replaces the name if a new one is given.
+   * Pins a CID, and resolves once the pin is durable. Pinning it again keeps the creation time and
+   * the later of the two expiry times, and replaces the name if a new one is given.
    *
-   * @returns the earlier pin when it lasts longer than the requested time.
+   * @returns the existing pin if it lasts longer than the requested lifetime
    */
   async pin(cid: CID, options: PinOptions = {}): Promise<Pin | undefined> {
     const { name = '', ttlMs = 0, lease, signal } = options
@@ -202,10 +239,10 @@ export class References implements Part {
   }
 
   /**
-   * Resolves when the change is durable. Also ends the sharing of a fetched copy: peers outside
-   * of the cluster can then read it only when another public root leads to it.
+   * Removes a pin, and resolves once the change is durable. It also stops sharing a fetched copy,
+   * so that peers outside the cluster can read it only if it is reachable from another public root.
    *
-   * @returns whether it was pinned.
+   * @returns whether the CID was pinned
    */
   unpin(cid: CID, { signal }: AbortOptions = {}): Promise<boolean> {
     signal?.throwIfAborted()
@@ -216,7 +253,11 @@ export class References implements Part {
     })
   }
 
-  /** @param row undefined removes the pin, and ends the sharing */
+  /**
+   * Writes or removes a pin, and updates the file count.
+   *
+   * @param row undefined removes the pin and stops sharing the object
+   */
   async #setPin(cid: CID, row: PinRow | undefined): Promise<void> {
     const before = await this.#roots.pinRow(cid)
     const [placement] = await this.placements([cid])
@@ -228,34 +269,38 @@ export class References implements Part {
     await this.#write([cid], set, { files })
   }
 
-  /** Lists pins in the order of the CIDs' text, without expired ones. */
+  /** Lists the unexpired pins, sorted by the string form of their CIDs. */
   pins(options: AbortOptions = {}): AsyncGenerator<Pin> {
     return this.#roots.pins(options)
   }
 
+  /** Returns the pin of a CID, or undefined if it is not pinned or its pin has expired. */
   async pinOf(cid: CID, { signal }: AbortOptions = {}): Promise<Pin | undefined> {
     signal?.throwIfAborted()
     return this.#roots.pinOf(cid)
   }
 
-  /** Lists everything that must be complete on this node, for verification. */
+  /** Lists every root that must be complete on this node. Used for verification. */
   keptRoots(options: KeptRootsOptions = {}): AsyncGenerator<KeptRoot> {
     return this.#roots.keptRoots(options)
   }
 
-  /** What {@link keptRoots} lists for these contents. */
+  /** Returns the entries that {@link keptRoots} would list for the given CIDs. */
   keptAmong(cids: readonly CID[]): Promise<KeptRoot[]> {
     return this.#roots.keptAmong(cids)
   }
 
-  /** Lists the pins and the public placements, without reading the private ones. */
+  /**
+   * Lists the CIDs to announce, which are the pins and public placements. It doesn't read the
+   * private placements.
+   */
   announcedRoots(options: AbortOptions = {}): AsyncGenerator<CID> {
     return this.#roots.announced(options)
   }
 
   /**
-   * Allows peers outside of the cluster to read these fetched copies. The collector may still
-   * free them. Resolves when the change is durable.
+   * Allows peers outside the cluster to read these fetched copies, and resolves once the change is
+   * durable. Garbage collection may still free them.
    */
   async share(cids: readonly CID[], { signal }: AbortOptions = {}): Promise<void> {
     signal?.throwIfAborted()
@@ -266,18 +311,22 @@ export class References implements Part {
     await Promise.all([...this.#onShare].flatMap((listener) => cids.map(listener)))
   }
 
-  /** {@link share} calls the listener, and waits for it. @returns a function that removes the listener */
+  /**
+   * Registers a listener that {@link share} calls and awaits for each shared CID.
+   *
+   * @returns a function that removes the listener
+   */
   onShare(listener: (cid: CID) => Promise<void>): () => void {
     this.#onShare.add(listener)
     return () => void this.#onShare.delete(listener)
   }
 
-  /** Ends the sharing of all fetched copies, because the collector is about to free them. */
+  /** Stops sharing all fetched copies. Call it before garbage collection frees them. */
   async endShares(options: AbortOptions = {}): Promise<void> {
     for await (const cids of this.#roots.shared(options)) await this.#endShares(cids)
   }
 
-  /** The same for the copies whose first block is one of these chunks. */
+  /** Stops sharing the fetched copies whose root block is one of these chunks. */
   async endSharesOf(chunks: readonly ChunkInfo[]): Promise<void> {
     const cids = chunks.map(({ kind, digest }) => cidOf(kind, digest))
     const isShared = await this.#roots.areShared(cids)
@@ -289,17 +338,17 @@ export class References implements Part {
     if (cids.length > 0) await this.#change(() => this.#write(cids, remove))
   }
 
-  /** Whether the CID is public as a root, not only because a public manifest refers to it. */
+  /** Checks whether a CID is itself a public root, and not merely reachable from one. */
   async isPublicRoot(cid: CID): Promise<boolean> {
     const [isPublic = false] = await this.#roots.arePublic([digestOf(cid)])
     return isPublic
   }
 
   /**
-   * Tells for each chunk whether peers outside of the cluster may read it.
+   * Checks whether peers outside the cluster may read each chunk.
    *
-   * @param options.waitMs how long to wait for recent changes to be counted. A chunk that is
-   * not known to be public by then is treated as private.
+   * @param options.waitMs how long to wait for recent changes to be counted. A chunk that is not
+   *   known to be public by then is treated as private
    */
   arePublic(
     digests: readonly Digest[],
@@ -309,10 +358,10 @@ export class References implements Part {
   }
 
   /**
-   * Keeps contents that the cluster placed on this node. Resolves when all of them are durable.
-   * Repeating a call is harmless.
+   * Records that the cluster has placed objects on this node, so that they are kept. Resolves once
+   * the placements are durable. Idempotent.
    *
-   * @returns `werePublic`: those of the contents that were placed here as public before
+   * @returns `werePublic` lists the objects that were already placed here as public
    */
   async place(
     cids: readonly CID[],
@@ -323,7 +372,7 @@ export class References implements Part {
     return this.#addRoots(lease, async () => {
       const before = await this.placements(cids)
       const werePublic = cids.filter((_, i) => before[i]?.isPublic)
-      // Most contents are private and stay private: then the public counts don't change.
+      // Most objects are private and stay private, in which case the public counts don't change.
       const changesPublic = isPublic || werePublic.length > 0
       const put = (batch: MetaBatch, cid: CID) => {
         this.#roots.putPlaced(batch, cid, { isPublic, isSegment })
@@ -338,14 +387,14 @@ export class References implements Part {
     })
   }
 
-  /** Ends placements, because the cluster no longer assigns these contents to this node. */
+  /** Removes the placements of objects that the cluster no longer assigns to this node. */
   async unplace(cids: readonly CID[], { former, signal }: UnplaceOptions = {}): Promise<void> {
     signal?.throwIfAborted()
     if (cids.length === 0) return
     await this.#change(async () => {
       const before = await this.placements(cids)
-      // Only contents that were placed here may be kept: the counts can't read manifests that
-      // were never stored.
+      // Retain only objects that were actually placed here, because counting can't read manifests
+      // that were never stored.
       const wasPlaced = new Set(cids.filter((_, i) => before[i] !== undefined))
       const changesPublic = before.some((placement) => placement?.isPublic)
       const remove = (batch: MetaBatch, cid: CID) => {
@@ -361,16 +410,16 @@ export class References implements Part {
   }
 
   /**
-   * Changes roots and requests their recount, in one synced write.
+   * Modifies roots and requests their recount in a single synced write.
    *
-   * @param options.files the change of the number of files
+   * @param options.files the amount by which the file count changes
    */
   async #write(
     cids: readonly CID[],
     into: (batch: MetaBatch, cid: CID) => void,
     { changesPublic = true, files = 0, isUrgent = true } = {},
   ): Promise<void> {
-    // Read each time, because a write that has failed may have reached the disk all the same.
+    // Read the count every time, because a failed write may still have reached the disk.
     const before = files === 0 ? 0 : await this.#roots.files()
     const batch = this.#meta.batch()
     if (files !== 0) this.#roots.setFiles(batch, before + files)
@@ -385,14 +434,17 @@ export class References implements Part {
     if (changesPublic) this.#public.changed({ isUrgent })
   }
 
-  /** Lists contents that former clusters placed here: all, or only those of the cluster `of`. */
+  /**
+   * Lists the objects that former clusters placed on this node. If `of` is given, lists only those
+   * of that cluster.
+   */
   former(options: AbortOptions & { of?: string } = {}): AsyncGenerator<CID[]> {
     return this.#roots.former.list(options)
   }
 
   /**
-   * Releases contents that former clusters placed here: of all of them, or only of the cluster
-   * `of`.
+   * Releases the objects that former clusters placed on this node. If `of` is given, releases only
+   * those of that cluster.
    */
   releaseFormer(options: ReleaseOptions & { of?: string } = {}): Promise<void> {
     return this.#release(this.#roots.former, options)
@@ -411,28 +463,32 @@ export class References implements Part {
     }
   }
 
-  /** Keeps files of the folders that a person wants on this node. All of their chunks must be stored. */
+  /**
+   * Keeps files from folders that the user wants to have on this node. All their chunks must
+   * already be stored.
+   */
   keep(cids: readonly CID[], lease: Lease): Promise<void> {
     const put = (batch: MetaBatch, cid: CID) => this.#roots.kept.put(batch, cid, '')
     return this.#addRoots(lease, () => this.#write(cids, put, { changesPublic: false }))
   }
 
-  /** Whether each of these files is kept by {@link keep}. */
+  /** Checks whether each file is retained by {@link keep}. */
   async areKept(cids: readonly CID[]): Promise<boolean[]> {
     const notes = await this.#roots.kept.notesOf(cids)
     return cids.map((_, i) => notes[i] !== undefined)
   }
 
-  /** Ends {@link keep} for the files that `select` returns. */
+  /** Releases the files retained by {@link keep} that `select` returns. */
   releaseKept(options: ReleaseOptions): Promise<void> {
     return this.#release(this.#roots.kept, options)
   }
 
-  /** Id of the cluster that made the current placements, as last saved. */
+  /** Returns the saved id of the cluster that made the current placements, if any. */
   placedBy(): Promise<string | undefined> {
     return this.#flags.get(PLACED_BY)
   }
 
+  /** Durably saves the id of the cluster that made the current placements. */
   async setPlacedBy(clusterId: string): Promise<void> {
     await this.#meta
       .batch()
@@ -440,19 +496,25 @@ export class References implements Part {
       .write({ sync: true })
   }
 
-  /** Lists the contents placed here at the time of the call, in byte order of their CIDs. */
+  /**
+   * Lists the objects that are placed on this node at the time of the call, in byte order of their
+   * CIDs.
+   */
   placed(
     options: AbortOptions & { after?: CID } = {},
   ): AsyncGenerator<{ cid: CID; isPublic: boolean }> {
     return this.#roots.placed(options)
   }
 
-  /** Returns the placement of each content on this node, or undefined if it has none. */
+  /**
+   * Returns the placement of each object on this node, or undefined for an object that is not
+   * placed here.
+   */
   placements(cids: readonly CID[]): Promise<(Placement | undefined)[]> {
     return this.#roots.placements(cids)
   }
 
-  /** Whether each content is placed here, and all of its chunks are stored. */
+  /** Checks whether each object is placed on this node and has all its chunks stored. */
   async areComplete(cids: readonly CID[]): Promise<boolean[]> {
     const placed = await this.#roots.arePlaced(cids)
     return (await this.incomplete.includes(cids)).map(
@@ -460,7 +522,10 @@ export class References implements Part {
     )
   }
 
-  /** The number of files that are pinned or placed here, without segments. A file that is both counts once. */
+  /**
+   * Returns the number of files that are pinned or placed on this node, excluding segments. A file
+   * that is both counts once.
+   */
   async countKeptRoots({ signal }: AbortOptions = {}): Promise<number> {
     let files = await this.#roots.files()
     for await (const cid of this.#roots.duePins()) {
@@ -471,9 +536,13 @@ export class References implements Part {
     return Math.max(0, files)
   }
 
-  /** Corrects the counter behind {@link countKeptRoots}. Reads all pins and placements, so it is for scrubbing. */
+  /**
+   * Corrects the counter that {@link countKeptRoots} reads. It scans all pins and placements, so it
+   * is meant for scrubbing.
+   */
   async recountKeptRoots(options: AbortOptions = {}): Promise<void> {
-    // Changes wait only for the pins. The placements are counted as they were at that moment.
+    // Block changes only while counting the pins. The placements are counted from a snapshot taken
+    // at the same moment.
     const { rest, placed } = await this.#changing.run(async () => ({
       rest: (await this.#roots.files()) - (await this.#roots.countOnlyPinned(options)),
       placed: this.#roots.countPlaced(),
@@ -483,33 +552,40 @@ export class References implements Part {
     await this.#changing.run(() => this.#write([], () => {}, { changesPublic: false, files }))
   }
 
-  /** Forbids freeing any chunk until the returned function is called. */
+  /** Prevents all chunks from being freed until the returned function is called. */
   keepEverything(): () => void {
     return this.#keepers.add()
   }
 
-  /** True while a caller of {@link keepEverything} doesn't know yet what must be kept. */
+  /**
+   * True while a caller of {@link keepEverything} is blocking garbage collection because it doesn't
+   * know yet what must be kept.
+   */
   get keepsEverything(): boolean {
     return !this.#keepers.areNone
   }
 
-  /** Returns true if this node certainly has all contents that the cluster has placed on it. */
+  /**
+   * Checks whether this node is known to have all chunks of every object that the cluster has
+   * placed on it.
+   */
   async isComplete(): Promise<boolean> {
     return this.#keepers.areNone && (await this.incomplete.list({ limit: 1 })).length === 0
   }
 
   /**
-   * Keeps the stored parts of a content until the returned function is called, even if its pin is
-   * removed meanwhile, so that a reader can finish.
+   * Keeps the stored chunks of an object until the returned function is called, even if its pin is
+   * removed in the meantime, so that a reader can finish.
    */
   read(cid: CID): () => void {
     return this.#readers.begin(digestKey(digestOf(cid)))
   }
 
   /**
-   * Brings the counts up to date with the roots. Cheap when nothing has changed.
-   * @returns one error for each referenced manifest that cannot be read. While there are any,
-   * nothing is freed.
+   * Brings the reference counts up to date with the roots. It is cheap if nothing has changed.
+   *
+   * @returns an error for each referenced manifest that can't be read. Nothing is freed while there
+   *   are any
    */
   settle(options: AbortOptions = {}): Promise<DpsError[]> {
     const isSettled = this.#settledChanges === this.#changes
@@ -518,8 +594,8 @@ export class References implements Part {
       const changes = this.#changes
       // The counts are unreliable while this runs, because a recount deletes them first.
       this.#settledChanges = 0
-      // First the public counts, while the manifests of chunks that are freed next can still be
-      // read.
+      // Update the public counts first, while the manifests that are about to be freed are still
+      // readable.
       await this.#public.settle(options)
       this.#unreadable = await this.#counts.settle(options)
       if (this.#counts.needsRecount && this.#unreadable.length === 0) {
@@ -532,11 +608,12 @@ export class References implements Part {
   }
 
   /**
-   * Counts a few hundred of the changed roots, so that a caller can rest between the parts of a long {@link settle}.
-   * Don't call it during a sweep.
+   * Counts one batch of a few hundred changed roots, so that a caller can split a long
+   * {@link settle} into steps and pause between them. Don't call it during a sweep.
    *
-   * @param after the result of the previous call
-   * @returns undefined if little is left. Only `settle` counts that
+   * @param after the cursor returned by the previous call
+   * @returns the cursor for the next call, or undefined if little work is left. Call `settle` to
+   *   finish that remainder
    */
   settleSome(after?: Digest): Promise<Digest | undefined> {
     return this.#settling.run(async () => {
@@ -545,66 +622,89 @@ export class References implements Part {
     })
   }
 
-  /** Like {@link settle}. @throws DATA_LOSS if a referenced manifest can't be read */
+  /**
+   * Brings the reference counts up to date like {@link settle}, but throws instead of returning
+   * errors.
+   *
+   * @throws DATA_LOSS if a referenced manifest can't be read
+   */
   async settleOrThrow(options: AbortOptions = {}): Promise<void> {
     const [unreadable] = await this.settle(options)
     if (unreadable !== undefined) throw unreadable
   }
 
-  /** Lists the contents that are kept, but that {@link areReferenced} may miss because {@link settle} has failed. */
+  /**
+   * Lists the kept objects that {@link areReferenced} may miss because {@link settle} failed to
+   * count them.
+   */
   uncounted(): Promise<CID[]> {
     return this.#counts.uncounted()
   }
 
-  /** Makes the next start rebuild the reference counts from the roots. */
+  /**
+   * Sets a durable flag that makes the next startup rebuild the reference counts from the roots.
+   */
   requestRecount(): Promise<void> {
     return this.#meta.batch().put(RECOUNT, '1', { sublevel: this.#flags }).write({ sync: true })
   }
 
-  /** Counts everything again from the roots. If interrupted, the next settle or start repeats it. */
+  /**
+   * Rebuilds all reference counts from the roots. If it is interrupted, the next settle or startup
+   * runs it again.
+   */
   async #recount(): Promise<void> {
     const flag = { sublevel: this.#flags }
     await this.requestRecount()
     await this.#counts.recount(this.#roots.allKeptRoots(), async () => {
-      // Nobody knows which chunks have lost their last reference.
+      // We can't tell which chunks have lost their last reference, so rescan the whole log.
       await this.unreferenced.readAgain()
       await this.#meta.batch().del(RECOUNT, flag).write({ sync: true })
     })
   }
 
-  /** Whether something refers to each digest, as far as {@link settle} has counted. */
+  /**
+   * Checks whether each digest is referenced, according to the counts as of the last
+   * {@link settle}.
+   */
   areReferenced(digests: readonly Digest[]): Promise<boolean[]> {
     return this.#counts.areReferenced(digests)
   }
 
   /**
-   * Cross-checks the reference counts against the pins, placements and kept files. Returns the digests that these keep
-   * although the counts have missed them. The result is meaningful only while {@link Sweep.mayFree} allows a deletion.
+   * Cross-checks the reference counts against the pins, placements and kept files, and returns the
+   * digests that are roots but are missing from the counts. The result is meaningful only while
+   * {@link Sweep.mayFree} allows a deletion.
    */
   overlookedRoots(digests: readonly Digest[]): Promise<Digest[]> {
     return this.#counts.overlookedRoots(digests)
   }
 
   /**
-   * Reads the few tables in which the comparison of two copies can miss damage. Call it before a sweep frees its first chunk.
+   * Verifies the few tables in which comparing a row with its mirror could miss corruption. Call it
+   * before a sweep frees its first chunk.
    *
-   * @throws DATA_LOSS if `meta/` is damaged, UNAVAILABLE if it can't be checked
+   * @throws DATA_LOSS if `meta/` is corrupt, or UNAVAILABLE if it can't be verified
    */
   checkIntact(): Promise<void> {
     return this.#meta.scrub({ spans: [BOTH_COPIES, ...NOT_MIRRORED] })
   }
 
   /**
-   * A dry run of {@link unplace}: calculates the space that it would free. Call {@link settle} first.
+   * Starts a dry run of {@link unplace} that calculates how much space it would free. Call
+   * {@link settle} first.
    *
-   * @returns a function that takes one more content, each only once, and returns the additional bytes that are freed
+   * @returns a function that simulates unplacing one more object and returns the additional bytes
+   *   freed. Pass each object at most once
    */
   simulateUnplace(): (cid: CID) => Promise<number> {
     const release = this.#counts.imagineReleases()
     return async (cid) => ((await this.#roots.isOnlyPlaced(cid)) ? release(digestOf(cid)) : 0)
   }
 
-  /** Opens a lease, which covers the chunks that are stored or found with it. It expires `ttlMs` after its last use. */
+  /**
+   * Opens a lease that protects the chunks that are stored or looked up with it. It expires `ttlMs`
+   * after its last use.
+   */
   openLease(init: LeaseInit, options: AbortOptions = {}): Promise<Lease> {
     options.signal?.throwIfAborted()
     return this.#leases.open(init)
@@ -615,22 +715,28 @@ export class References implements Part {
     return this.#leases.leaseOf(chunk)
   }
 
-  /** Returns undefined if the lease has ended. */
+  /** Returns the lease with this id, or undefined if it has been released or has expired. */
   leaseWithId(id: string): Lease | undefined {
     return this.#leases.withId(id)
   }
 
-  /** Grows with each change of the pins and placements. */
+  /** A counter that increases with every change to the pins and placements. */
   get changes(): number {
     return this.#changes
   }
 
-  /** Leases of an earlier process, and of interrupted operations that may be resumed. */
+  /**
+   * Returns the suspended leases: those of an earlier process, and those of interrupted operations
+   * that may be resumed.
+   */
   suspendedLeases(): Lease[] {
     return this.#leases.all().filter(({ isSuspended }) => isSuspended)
   }
 
-  /** Ends the leases with these purposes that only save work: the suspended and the optional ones. */
+  /**
+   * Releases the suspended and optional leases with the given purposes. Such leases only avoid
+   * repeating work.
+   */
   async releaseDispensable(purposes: readonly string[]): Promise<void> {
     for (const lease of this.#leases.all()) {
       const isDispensable = lease.isSuspended || lease.isOptional
@@ -638,7 +744,11 @@ export class References implements Part {
     }
   }
 
-  /** Removes expired leases and pins. @returns the number of removed pins. */
+  /**
+   * Removes expired leases and pins.
+   *
+   * @returns the number of pins removed
+   */
   async expire(options: AbortOptions = {}): Promise<number> {
     await this.#leases.expire()
     for await (const cid of this.#roots.misdatedPins()) await this.#redate(cid)
@@ -647,7 +757,7 @@ export class References implements Part {
       options.signal?.throwIfAborted()
       if ((await this.pinOf(cid)) !== undefined) continue
       await this.#change(async () => {
-        // It may have been renewed meanwhile.
+        // The pin may have been renewed in the meantime.
         if ((await this.pinOf(cid)) !== undefined) return
         await this.#setPin(cid, undefined)
         expired++
@@ -656,13 +766,13 @@ export class References implements Part {
     return expired
   }
 
-  /** Lets the time of a pin begin again, because it was made while the clock was wrong. */
+  /** Restarts the lifetime of a pin that was created while the clock was wrong. */
   #redate(cid: CID): Promise<void> {
     return this.#change(async () => {
       const pin = await this.pinOf(cid)
       const createdAt = this.#clock.now()
       if (pin?.expiresAt === undefined || !isWrongDate(pin.createdAt, createdAt)) return
-      // It may have been extended after the clock was set.
+      // The pin may have been extended after the clock was corrected.
       const isExtended = pin.createdAt < EARLIEST_MS && pin.expiresAt >= EARLIEST_MS
       const expiresAt = isExtended ? pin.expiresAt : createdAt + pin.expiresAt - pin.createdAt
       const row = { name: pin.name, createdAt, expiresAt }
@@ -670,12 +780,15 @@ export class References implements Part {
     })
   }
 
-  /** Begins a run of the collector. Takes effect at once. Call `end` in a `finally` block. */
+  /**
+   * Starts a sweep, which is one run of the garbage collector. It takes effect immediately. Call
+   * `end` in a `finally` block.
+   */
   sweep(): Sweep {
     this.#sweeps++
     this.#leases.beginSweep()
-    // Chunks stored from now on are never freed by this sweep: their lease may end before their
-    // pin is counted.
+    // This sweep never frees chunks that are stored from now on, because their lease may be
+    // released before their pin is counted.
     const firstNewSequence = this.#store.nextSequence
     const changes = this.#changes
     const forget = this.uncollected.beginSweep((range) => this.#leases.overlap(range))
@@ -684,8 +797,8 @@ export class References implements Part {
         chunk.sequence < firstNewSequence &&
         this.#keepers.areNone &&
         this.#meta.damage() === undefined &&
-        // Every pin written before the sweep began must be counted, because its lease may have
-        // ended. Pins written later are protected by their lease.
+        // Every pin written before the sweep started must have been counted, because its lease may
+        // have been released. Later pins are protected by their leases.
         this.#settledChanges >= changes &&
         this.#pinsWithoutLease === 0 &&
         this.#settledChanges >= this.#lastPinWithoutLease &&
@@ -714,7 +827,7 @@ export class References implements Part {
 export const RECOUNT = 'recount'
 export const PLACED_BY = 'placed-by'
 
-/** Whether this node has ever followed the placements of a cluster. */
+/** Checks whether this node has ever tracked the placements of a cluster. */
 export function wasInCluster(meta: MetaDb): Promise<boolean> {
   return textTable(meta, 'refs-flags').has(PLACED_BY)
 }

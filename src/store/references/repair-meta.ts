@@ -1,6 +1,7 @@
 /**
- * Replaces a corrupt `meta/`, and saves what keeps chunks: pins, the contents of this and of former clusters, and leases. The
- * node computes everything else again. If pins may be lost, no chunk is freed until a person has accepted that.
+ * Rebuilds a corrupt `meta/` database, preserving the rows that keep chunks: pins, leases, and the
+ * objects placed by the current or a former cluster. The node recomputes everything else. If pins
+ * may have been lost, no chunk is freed until the user accepts the loss.
  */
 import { existsSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
@@ -35,22 +36,31 @@ import { type RootRow, readRootsCopy } from './roots-copy.js'
 
 const COPIED_TOGETHER = 1000
 
-/** By the name of a sublevel: returns the value that a row gets, or undefined to drop it. */
+/**
+ * Selects rows to preserve in a repair. Maps a sublevel name to a function that returns a row's new
+ * value, or undefined to drop the row.
+ */
 export type SavedRows = Record<string, (value: Uint8Array, key: string) => Uint8Array | undefined>
 
 const LEASES: SavedRows = { leases: (value) => value, 'lease-digests': (value) => value }
 
 export interface MetaRepairOptions extends Omit<MetaComponents, 'verifiesAll'> {
-  /** Further rows that a repair saves, as far as they can be read. */
+  /** Additional rows that a repair preserves, if they are readable. */
   saved?: SavedRows
-  /** True if a person has asked for a repair. All tables are then verified, and the loss of pins is accepted. @default false */
+  /**
+   * True if the user explicitly requested a repair. All tables are then verified, and any loss of
+   * pins is accepted.
+   * @default false
+   */
   isAsked?: boolean
 }
 
 /**
- * Opens the database like {@link openMeta}. A corrupt one is rebuilt first, and kept as `<path>.damaged`.
+ * Opens the `meta/` database like {@link openMeta}, but rebuilds it first if it is corrupt. The
+ * corrupt database is kept as `<path>.damaged`.
  *
- * @throws FAILED_PRECONDITION (exit 11) when another process uses it, RESOURCE_EXHAUSTED if there is no space to rebuild it
+ * @throws FAILED_PRECONDITION (exit code 11) if another process is using the database, or
+ *   RESOURCE_EXHAUSTED if there is not enough free space to rebuild it
  */
 export async function openOrRepairMeta(
   path: string,
@@ -67,19 +77,23 @@ export async function openOrRepairMeta(
     cause = error
   }
   try {
-    // The salvaged rows, and the new database.
+    // We need space for both the salvaged rows and the new database.
     await makeRoom?.(2 * (await levelBytes(undefined, path)))
     const mayLackPins = await rebuild(path, { saved, isMarked, isAsked })
     const pins = mayLackPins ? '. Pins may be missing; see: dps-node pin ls' : ''
     log.warn({ component: 'store', err: cause }, `rebuilt the corrupt database ${path}${pins}`)
   } catch (error) {
-    // On a full disk, a database that can still be opened is better than none. It keeps its mark.
+    // On a full disk, a database that still opens is better than none. It stays marked as corrupt.
     if (toDpsError(error).code !== 'RESOURCE_EXHAUSTED' || !isMarked || isAsked) throw error
   }
   return openMeta(path, components)
 }
 
-/** @returns whether irreplaceable rows may be lost */
+/**
+ * Salvages a corrupt database and replaces it with a rebuilt one.
+ *
+ * @returns whether irreplaceable rows may have been lost
+ */
 async function rebuild(
   path: string,
   { saved, isMarked, isAsked }: { saved: SavedRows; isMarked: boolean; isAsked: boolean },
@@ -87,9 +101,11 @@ async function rebuild(
   const [salvaged, repaired] = [`${path}.salvaged`, path + REPAIRED]
   const logEnd = await notedLogEnd(path)
   const syncedTo = logEnd === 'none' ? undefined : logEnd
-  // Without a fault in the files, LevelDB has merged the corrupt table, and nobody knows which rows it has dropped.
+  // If the files show no fault, LevelDB has already compacted the corrupt table, and we can't tell
+  // which rows were dropped.
   const isExplained = (await scanLevel(path, { readsTables: true, syncedTo })).faults.length > 0
-  // A power cut can leave a hole behind the last synced write.
+  // A power failure can leave a hole after the last synced write. Only a hole before that position
+  // can have contained a pin.
   const mayHaveHadPin = ({ number, bytes }: Losses['logs'][number]) =>
     logEnd !== 'none' && (!logEnd || (number - logEnd.number || bytes - logEnd.bytes) < 0)
   try {
@@ -111,7 +127,7 @@ async function rebuild(
     await replaceLevel(path, repaired, `${path}.damaged`)
     return mayLackPins
   } catch (error) {
-    // The disk may be full.
+    // Delete the partial result, because the disk may be full.
     if (existsSync(path)) await rm(repaired, { recursive: true, force: true }).catch(() => {})
     throw error
   } finally {
@@ -119,7 +135,7 @@ async function rebuild(
   }
 }
 
-/** Whether keys with this prefix may be among the lost ones. */
+/** Checks whether the lost key ranges may include keys with this prefix. */
 function touches({ ranges }: Losses, prefix: string): boolean {
   const [gte, lt] = [Buffer.from(prefix), Buffer.from(`${prefix.slice(0, -1)}"`)]
   return ranges.some(({ first, last }) => first.compare(lt) < 0 && last.compare(gte) >= 0)
@@ -142,7 +158,10 @@ async function addRoots(path: string, roots: readonly RootRow[]): Promise<void> 
   }
 }
 
-/** A root that is in only one of its two rows is saved too. */
+/**
+ * Copies the roots, leases and other preserved rows to a new database. A root is preserved even if
+ * only one of its two mirrored rows has survived.
+ */
 async function copyRoots(fromPath: string, toPath: string, others: SavedRows): Promise<void> {
   const from = await openMeta(fromPath)
   try {
@@ -173,7 +192,7 @@ async function copyRows(from: MetaDb, to: MetaDb, saved: SavedRows): Promise<voi
   }
 }
 
-/** Also asks for a recount. */
+/** Copies the pins to the new database, and requests a recount of the references. */
 async function copyPins(from: MetaDb, to: MetaDb): Promise<void> {
   const roots = new Roots(to, systemClock)
   const batch = to.batch()
@@ -183,7 +202,8 @@ async function copyPins(from: MetaDb, to: MetaDb): Promise<void> {
     if (cid === undefined) continue
     const rows = texts.flatMap((text) => attempt(() => rowOf(key, text)) ?? [])
     const { expiresAt, ...forEver }: PinRow = rows[0] ?? { name: '', createdAt: 0 }
-    // A wrong date must not end the pin.
+    // Keep the expiry time only if both copies agree, because a corrupt date must not expire the
+    // pin.
     const isSure = rows.length === 2 && texts[0] === texts[1] && expiresAt !== undefined
     roots.setPin(batch, cid, undefined, { ...forEver, ...(isSure && { expiresAt }) })
     pins++
@@ -193,8 +213,9 @@ async function copyPins(from: MetaDb, to: MetaDb): Promise<void> {
 }
 
 /**
- * Placed contents become those of a former cluster, as if this node had left it. If it is still a member, it then
- * compares them with the state, and releases the others. If not, it may have their last copies.
+ * Copies the placed objects as objects of a former cluster, as if this node had left it. If the
+ * node is still a member, it later compares them with the cluster state and releases those that are
+ * not placed on it. Otherwise it retains them, because it may hold their last copies.
  */
 async function copyHeld(from: MetaDb, to: MetaDb): Promise<void> {
   const { former } = new Roots(to, systemClock)
@@ -216,7 +237,11 @@ async function copyHeld(from: MetaDb, to: MetaDb): Promise<void> {
   }
 }
 
-/** @returns the one or two values of each key */
+/**
+ * Reads a mirrored sublevel together with its mirror.
+ *
+ * @returns the one or two values that were found for each key
+ */
 async function readBoth(meta: MetaDb, name: string): Promise<Map<string, string[]>> {
   const rows = new Map<string, string[]>()
   for (const table of bothCopies(meta, name)) {

@@ -1,9 +1,10 @@
 /**
- * A copy of the irreplaceable rows of `meta/` in a file of its own. In a small database, a row and its mirror share one
- * table, so one fault could destroy both.
+ * Maintains a copy of the irreplaceable rows of `meta/` in a separate file. In a small database, a
+ * row and its mirror are in the same table, so a single fault could destroy both.
  *
- * The file is either current or absent: each write to these rows deletes it, and it is written again a moment later. It has a
- * line of JSON for each row, and then a line with the SHA-256 of all lines before.
+ * The file is always either up to date or absent: each write to these rows deletes it, and it is
+ * rewritten shortly afterwards. It contains one line of JSON per row, followed by a line with the
+ * SHA-256 of all preceding lines.
  */
 import { createHash } from 'node:crypto'
 import { existsSync } from 'node:fs'
@@ -13,14 +14,17 @@ import { batches, renamePath, SerialQueue, syncFolder, writeFileDurably } from '
 
 const FILE = 'ROOTS'
 const HASH_LINE_BYTES = 65
-/** Writes come in series, and one copy covers them all. */
+/** Delay before the file is rewritten, so that one rewrite covers a burst of writes. */
 const DELAY_MS = 2_000
 const ROWS_AT_ONCE = 1000
 
-/** The key and the value are in base64. */
+/** One row in the copy. The key and value are base64-encoded. */
 export type RootRow = [sublevel: string, key: string, value: string]
 
-/** Reads the copy in the folder of a closed database. Undefined if it is absent or corrupt. */
+/**
+ * Reads the copy of the roots from the folder of a closed database. Returns undefined if the file
+ * is missing or corrupt.
+ */
 export async function readRootsCopy(folder: string): Promise<RootRow[] | undefined> {
   const file = await readFile(join(folder, FILE)).catch(() => Buffer.alloc(0))
   const body = file.subarray(0, -HASH_LINE_BYTES)
@@ -30,19 +34,26 @@ export async function readRootsCopy(folder: string): Promise<RootRow[] | undefin
   return lines.map((line) => JSON.parse(line))
 }
 
-/** Keeps the copy of an open database current. */
+/** Keeps the `ROOTS` file of an open database up to date. */
 export class RootsCopy {
   readonly #folder: string
   readonly #rows: () => AsyncIterable<RootRow>
-  /** Renames and deletions of the file. */
+  /** Serialises renames and deletions of the file. */
   readonly #changing = new SerialQueue()
   readonly #writing = new SerialQueue()
-  /** Counts the writes to the rows. */
+  /**
+   * Number of writes to the rows so far, used to detect a copy that became stale while it was being
+   * written.
+   */
   #version = 0
   #isCurrent: boolean
   #timer: NodeJS.Timeout | undefined
 
-  /** @param rows lists the rows, and throws if they may be wrong */
+  /**
+   * Starts maintaining the copy, and schedules a write if the file is missing.
+   *
+   * @param rows lists the rows to copy, and throws if they may be corrupt
+   */
   constructor(folder: string, rows: () => AsyncIterable<RootRow>) {
     this.#folder = folder
     this.#rows = rows
@@ -50,7 +61,10 @@ export class RootsCopy {
     if (!this.#isCurrent) this.#writeSoon()
   }
 
-  /** Call it after each write to the rows, before that write is acknowledged. */
+  /**
+   * Deletes the stale copy and schedules a rewrite. Call it after each write to the rows, before
+   * that write is acknowledged.
+   */
   outdate(): Promise<void> {
     this.#version++
     this.#writeSoon()
@@ -62,7 +76,10 @@ export class RootsCopy {
     })
   }
 
-  /** Writes the copy now if it is absent. Never rejects: on a full disk, the next write or start tries again. */
+  /**
+   * Writes the copy now if it is missing. Never rejects: if the disk is full, the next write or
+   * startup tries again.
+   */
   flush(): Promise<void> {
     clearTimeout(this.#timer)
     this.#timer = undefined

@@ -1,11 +1,20 @@
 /**
- * The roots: contents that this node stores for a reason of their own, with everything below
- * them.
+ * Stores the roots in `meta/`. A root is an object that this node stores in its own right, together
+ * with everything reachable from it.
  *
- * Kept roots must be complete on this node: pins, contents that the cluster placed here, and
- * contents that a former cluster had placed here. Verification, repair, garbage collection and
- * announcements all use this list. Shared copies were fetched from other peers and are announced;
- * they stay until the next collection.
+ * Kept roots must be complete on this node. They are pins, objects that the current or a former
+ * cluster placed here, and files from folders that the user wants to keep here. Verification,
+ * repair, garbage collection and announcements all work from this list. Shared copies are not kept
+ * roots: they were fetched from other peers and are announced, but stay only until the next garbage
+ * collection.
+ *
+ * Each kind of root has its own table, so an object can be kept for several reasons and is released
+ * only when the last one is removed. The tables of kept roots are mirrored, because a corrupt row
+ * could cause needed chunks to be deleted. Secondary tables list the expiring pins by time and the
+ * public placements, so that expiry and announcements don't have to scan all roots.
+ *
+ * Methods that modify roots only add rows to the caller's batch. This lets `References` write each
+ * change atomically with the request to update its reference counts.
  */
 import type { CID } from 'multiformats/cid'
 import {
@@ -34,35 +43,38 @@ import type { MetaBatch, RootDigest } from './reference-counts.js'
 export interface Pin {
   cid: CID
   name: string
-  /** Milliseconds since the epoch. */
+  /** Creation time, in milliseconds since the epoch. */
   createdAt: number
-  /** Milliseconds since the epoch. Absent when the pin never expires. */
+  /** Expiry time, in milliseconds since the epoch. Absent if the pin never expires. */
   expiresAt?: number
 }
 
 export type PinRow = Omit<Pin, 'cid'>
 
-/** A content that must be complete on this node. */
+/** An object that must be complete on this node, and the reason why it is kept. */
 export interface KeptRoot {
   cid: CID
-  /** `placed`: by the cluster. `former`: placed by a former cluster. `kept`: by `References.keep`. */
+  /**
+   * Why the object is kept: it is `pinned`, `placed` by the cluster, placed by a `former` cluster,
+   * or `kept` through `References.keep`.
+   */
   reason: 'pinned' | 'placed' | 'former' | 'kept'
-  /** Name of a pin, else empty. */
+  /** The name of the pin, or an empty string for other kinds of roots. */
   name: string
-  /** Whether peers outside of the cluster may read it. */
+  /** Whether peers outside the cluster may read the object. */
   isPublic: boolean
 }
 
 export interface KeptRootsOptions extends AbortOptions {
-  /** Continues an earlier list after this root. */
+  /** Resumes an earlier listing after this root. */
   after?: Pick<KeptRoot, 'cid' | 'reason'> | undefined
 }
 
-/** How the cluster has placed a content on this node. */
+/** Describes how the cluster has placed an object on this node. */
 export interface Placement {
-  /** Whether peers outside of the cluster may read it. */
+  /** Whether peers outside the cluster may read the object. */
   isPublic: boolean
-  /** Whether it is only a segment of other files. */
+  /** Whether the object is only a segment of other files, and not a file itself. */
   isSegment: boolean
 }
 
@@ -72,29 +84,40 @@ const EMPTY = new Uint8Array(0)
 const FLAG = { public: 1, segment: 2 }
 const LISTED_TOGETHER = 512
 const COUNTED_TOGETHER = 10_000
-/** The order in which {@link Roots.keptRoots} lists the roots. */
+/** The kinds of kept roots, in the order in which {@link Roots.keptRoots} lists them. */
 const REASONS = ['pinned', 'placed', 'former', 'kept'] as const
 const CREATED = 'c'
 const EXPIRES = 'e'
 const TIME_DIGITS = 16
 const FILES = 'files'
 
+/**
+ * Reads and writes the tables of pins, placements, retained objects and shared copies in `meta/`.
+ */
 export class Roots {
   readonly former: HeldContents
   readonly kept: HeldContents
   readonly #meta: MetaDb
   readonly #clock: Clock
   readonly #pins: ReturnType<typeof textTable>
-  /** The pins that expire, by the times at which they were created and expire; see {@link timeKeys}. */
+  /**
+   * Secondary index of the expiring pins, by creation time and by expiry time. See
+   * {@link timeKeys}.
+   */
   readonly #pinTimes: ReturnType<typeof textTable>
-  /** False while there is no pin, which is the usual case: then no pin is looked up. */
+  /** False while there are no pins, which is the usual case, so that pin lookups can be skipped. */
   #hasPins = true
   readonly #flags: ReturnType<typeof textTable>
-  /** Keys are CIDs in binary form. The value is one byte with the bits of {@link FLAG}, or empty if none is set. */
+  /**
+   * The placements. Keys are CIDs in binary form. The value is one byte of {@link FLAG} bits, or
+   * empty if none is set.
+   */
   readonly #placed: ReturnType<typeof bytesTable>
-  /** The keys of `#placed` that are public. The values are empty. */
+  /**
+   * Secondary index of the public placements. It has the same keys as `#placed`, and empty values.
+   */
   readonly #placedPublic: ReturnType<typeof bytesTable>
-  /** Keys are CIDs in binary form. The values are empty. */
+  /** The shared copies. Keys are CIDs in binary form, and values are empty. */
   readonly #shared: ReturnType<typeof bytesTable>
 
   constructor(meta: MetaDb, clock: Clock) {
@@ -110,14 +133,21 @@ export class Roots {
     this.kept = new HeldContents(meta, 'kept')
   }
 
+  /**
+   * Determines which tables are empty, so that lookups in them can be skipped. Call it at startup.
+   */
   async load(): Promise<void> {
     await Promise.all([this.former.load(), this.kept.load()])
-    // A damaged table may hide the pins from the listing of one copy.
+    // Check both copies, because a corrupt table may hide the pins in one of them.
     const firsts = bothCopies(this.#meta, 'pins').map((pins) => pins.keys({ limit: 1 }).all())
     this.#hasPins = (await Promise.all(firsts)).flat().length > 0
   }
 
-  /** Replaces, adds or removes a pin. @param before the result of {@link pinRow} */
+  /**
+   * Adds the writes that create, replace or remove a pin to `batch`.
+   *
+   * @param before the current row, as returned by {@link pinRow}
+   */
   setPin(batch: MetaBatch, cid: CID, before: PinRow | undefined, row: PinRow | undefined): void {
     const times = { sublevel: this.#pinTimes }
     for (const key of before ? timeKeys(cid, before) : []) batch.del(key, times)
@@ -127,22 +157,27 @@ export class Roots {
     for (const key of timeKeys(cid, row)) batch.put(key, '', times)
   }
 
+  /** Adds a write to `batch` that creates or updates a placement. See also {@link notePublic}. */
   putPlaced(batch: MetaBatch, cid: CID, { isPublic, isSegment }: Placement): void {
     const flags = (isPublic ? FLAG.public : 0) | (isSegment ? FLAG.segment : 0)
     batch.put(cid.bytes, flags === 0 ? EMPTY : Uint8Array.of(flags), { sublevel: this.#placed })
   }
 
+  /** Adds a write to `batch` that removes a placement. See also {@link notePublic}. */
   deletePlaced(batch: MetaBatch, cid: CID): void {
     batch.del(cid.bytes, { sublevel: this.#placed })
   }
 
-  /** Call it with each change of a placement that is or was public. */
+  /**
+   * Updates the index of public placements in `batch`. Call it for every change to a placement that
+   * is or was public.
+   */
   notePublic(batch: MetaBatch, cid: CID, isPublic: boolean): void {
     if (isPublic) batch.put(cid.bytes, EMPTY, { sublevel: this.#placedPublic })
     else batch.del(cid.bytes, { sublevel: this.#placedPublic })
   }
 
-  /** Lists the pins and the public placements. A content that is both comes twice. */
+  /** Lists the CIDs of all pins and public placements. An object that is both is listed twice. */
   async *announced(options: AbortOptions = {}): AsyncGenerator<CID> {
     for await (const { cid } of this.pins(options)) yield cid
     for await (const key of this.#placedPublic.keys()) {
@@ -151,32 +186,35 @@ export class Roots {
     }
   }
 
+  /** Adds a write to `batch` that marks a fetched copy as shared with peers outside the cluster. */
   putShared(batch: MetaBatch, cid: CID): void {
     batch.put(cid.bytes, EMPTY, { sublevel: this.#shared })
   }
 
+  /** Adds a write to `batch` that stops sharing a fetched copy. */
   deleteShared(batch: MetaBatch, cid: CID): void {
     batch.del(cid.bytes, { sublevel: this.#shared })
   }
 
-  /** The row of a pin, also of an expired one. */
+  /** Returns the stored row of a pin, even if it has expired, or undefined if there is none. */
   async pinRow(cid: CID): Promise<PinRow | undefined> {
     const key = formatCid(cid)
     const text = await this.#pins.get(key)
     return text === undefined ? undefined : rowOf(key, text)
   }
 
+  /** Returns the pin of a CID, or undefined if it is not pinned or its pin has expired. */
   async pinOf(cid: CID): Promise<Pin | undefined> {
     const row = await this.pinRow(cid)
     return row === undefined || this.isExpired(row) ? undefined : { cid, ...row }
   }
 
-  /** Whether each content has a pin, also an expired one. */
+  /** Checks whether each CID has a pin, including an expired one. */
   async arePinned(cids: readonly CID[]): Promise<boolean[]> {
     return this.#hasPins ? this.#pins.hasMany(cids.map(formatCid)) : cids.map(() => false)
   }
 
-  /** Lists pins in the order of the CIDs' text, including expired ones. */
+  /** Lists all pins, including expired ones, sorted by the string form of their CIDs. */
   async *allPins({ signal, after }: ListOptions = {}): AsyncGenerator<Pin> {
     for await (const [key, text] of this.#pins.iterator(after ? { gt: formatCid(after) } : {})) {
       signal?.throwIfAborted()
@@ -184,16 +222,23 @@ export class Roots {
     }
   }
 
+  /** Lists the unexpired pins, sorted by the string form of their CIDs. */
   async *pins(options: ListOptions = {}): AsyncGenerator<Pin> {
     for await (const pin of this.allPins(options)) if (!this.isExpired(pin)) yield pin
   }
 
-  /** Lists the pins whose time may be over. */
+  /**
+   * Lists the pins whose expiry time has passed according to the local clock. Use {@link isExpired}
+   * to confirm.
+   */
   duePins(): AsyncGenerator<CID> {
     return this.#pinsBetween(EXPIRES, timeKey(EXPIRES, this.#clock.now() + 1))
   }
 
-  /** Lists the pins that expire and may have been made while the clock was wrong. */
+  /**
+   * Lists the expiring pins whose creation time suggests that the clock was wrong when they were
+   * created.
+   */
   async *misdatedPins(): AsyncGenerator<CID> {
     const nowMs = this.#clock.now()
     if (nowMs < EARLIEST_MS) return
@@ -206,12 +251,16 @@ export class Roots {
       yield parseCid(key.slice(1 + TIME_DIGITS))
   }
 
+  /**
+   * Checks whether a pin has expired. A pin that was created while the clock was wrong doesn't
+   * count as expired.
+   */
   isExpired({ createdAt, expiresAt }: PinRow): boolean {
     if (expiresAt === undefined || isWrongDate(createdAt, this.#clock.now())) return false
     return expiresAt <= confirmedNow(this.#clock, createdAt)
   }
 
-  /** Lists placed contents in byte order of their CIDs. */
+  /** Lists the placed objects in byte order of their CIDs. */
   async *placed({
     signal,
     after,
@@ -222,16 +271,23 @@ export class Roots {
     }
   }
 
-  /** The saved number of files that are pinned or placed, without segments. A file that is both counts once. */
+  /**
+   * Returns the saved count of pinned or placed files, excluding segments. A file that is both
+   * counts once.
+   */
   async files(): Promise<number> {
     return Number((await this.#flags.get(FILES)) ?? 0)
   }
 
+  /**
+   * Adds a write to `batch` that sets the count returned by {@link files}. Negative values are
+   * stored as 0.
+   */
   setFiles(batch: MetaBatch, files: number): void {
     batch.put(FILES, String(Math.max(0, files)), { sublevel: this.#flags })
   }
 
-  /** Counts the pinned contents that {@link countPlaced} leaves out. Reads all pins. */
+  /** Counts the pinned objects that {@link countPlaced} doesn't include. Scans all pins. */
   async countOnlyPinned(options: AbortOptions): Promise<number> {
     let count = 0
     for await (const pins of batches(this.allPins(options), COUNTED_TOGETHER)) {
@@ -241,7 +297,10 @@ export class Roots {
     return count
   }
 
-  /** Counts the files that are placed here at the time of the call, without segments. Reads all placements. */
+  /**
+   * Counts the files that are placed on this node at the time of the call, excluding segments.
+   * Scans all placements.
+   */
   async countPlaced(): Promise<number> {
     const rows = this.#placed.values()
     try {
@@ -255,13 +314,13 @@ export class Roots {
     }
   }
 
-  /** One result for each CID; undefined when it is not placed here. */
+  /** Returns the placement of each CID, or undefined for a CID that is not placed on this node. */
   async placements(cids: readonly CID[]): Promise<(Placement | undefined)[]> {
     const rows = await this.#placed.getMany(cids.map(({ bytes }) => bytes))
     return rows.map((row) => row && placementOf(row))
   }
 
-  /** Whether the content is placed here, and has no other reason to stay. */
+  /** Checks whether an object is placed on this node and is not kept for any other reason. */
   async isOnlyPlaced(cid: CID): Promise<boolean> {
     const [isPlaced] = await this.arePlaced([cid])
     if (!isPlaced || (await this.#pins.has(formatCid(cid)))) return false
@@ -269,14 +328,17 @@ export class Roots {
     return !notes.flat().some(isThere)
   }
 
+  /** Checks whether the cluster has placed each CID on this node. */
   arePlaced(cids: readonly CID[]): Promise<boolean[]> {
     return this.#placed.hasMany(cids.map(({ bytes }) => bytes))
   }
 
+  /** Checks whether each CID is a fetched copy that is shared with peers outside the cluster. */
   areShared(cids: readonly CID[]): Promise<boolean[]> {
     return this.#shared.hasMany(cids.map(({ bytes }) => bytes))
   }
 
+  /** Yields the CIDs of the shared copies in batches. */
   async *shared({ signal }: AbortOptions = {}): AsyncGenerator<CID[]> {
     let cids: CID[] = []
     for await (const key of this.#shared.keys()) {
@@ -290,8 +352,8 @@ export class Roots {
   }
 
   /**
-   * Lists everything that must be complete here. A content that is both pinned and placed comes
-   * twice.
+   * Lists every root that must be complete on this node. An object that is kept for several reasons
+   * is listed once for each.
    */
   async *keptRoots({ after, ...abort }: KeptRootsOptions = {}): AsyncGenerator<KeptRoot> {
     for (const reason of REASONS.slice(after ? REASONS.indexOf(after.reason) : 0)) {
@@ -308,7 +370,7 @@ export class Roots {
     }
   }
 
-  /** What {@link keptRoots} lists for these contents. */
+  /** Returns the entries that {@link keptRoots} would list for the given CIDs. */
   async keptAmong(cids: readonly CID[]): Promise<KeptRoot[]> {
     const [isPinned, placed, former, kept] = await Promise.all([
       this.arePinned(cids),
@@ -330,8 +392,8 @@ export class Roots {
   }
 
   /**
-   * Whether each digest belongs to a kept root. Expired pins count, because their removal is a
-   * change of its own.
+   * Checks whether each digest is a kept root. Expired pins still count, because removing them is a
+   * separate change.
    */
   async areKept(digests: readonly Digest[]): Promise<boolean[]> {
     const cids = bothKinds(digests)
@@ -346,7 +408,7 @@ export class Roots {
     })
   }
 
-  /** Whether each digest belongs to a root that anybody may read. */
+  /** Checks whether each digest is a public root: a pin, a public placement or a shared copy. */
   async arePublic(digests: readonly Digest[]): Promise<boolean[]> {
     const cids = bothKinds(digests)
     const [pins, placed, shared] = await Promise.all([
@@ -360,8 +422,8 @@ export class Roots {
   }
 
   /**
-   * Lists every root that keeps chunks, including expired pins, for a recount. Each comes twice: a damaged table may
-   * hide it from the listing of one copy.
+   * Lists every root that keeps chunks, including expired pins, for a recount. Each root is listed
+   * from both mirrored copies, because a corrupt table may hide it in one of them.
    */
   async *allKeptRoots(): AsyncGenerator<RootDigest> {
     for (const name of ['pins', 'placed', 'former', 'kept']) {
@@ -374,7 +436,7 @@ export class Roots {
     }
   }
 
-  /** Lists every root that anybody may read, for a recount. */
+  /** Lists every public root, for a recount. */
   async *allPublic(): AsyncGenerator<RootDigest> {
     for await (const { cid } of this.allPins()) yield rootDigest(cid)
     for await (const { cid, isPublic } of this.placed()) if (isPublic) yield rootDigest(cid)
@@ -382,17 +444,19 @@ export class Roots {
   }
 }
 
+/** Checks whether a placement exists and is for a file, as opposed to a segment. */
 export function isFile(placement: Placement | undefined): boolean {
   return placement?.isSegment === false
 }
 
+/** Splits a CID into the digest and kind that the reference counts use. */
 export function rootDigest(cid: CID): RootDigest {
   return { digest: digestOf(cid), kind: kindOf(cid) }
 }
 
 /**
- * A digest doesn't tell whether it is a chunk or a manifest, but the tables store CIDs, which do.
- * So both are tried.
+ * Returns the manifest CID and the chunk CID for each digest. The tables are keyed by CID, and a
+ * digest doesn't indicate its kind, so both must be looked up.
  */
 function bothKinds(digests: readonly Digest[]): CID[] {
   return digests.flatMap((digest) => [cidOf('manifest', digest), cidOf('chunk', digest)])
@@ -411,7 +475,11 @@ function isThere(row: unknown): boolean {
   return row !== undefined
 }
 
-/** @throws DATA_LOSS */
+/**
+ * Parses the stored JSON row of a pin.
+ *
+ * @throws DATA_LOSS if the row is corrupt
+ */
 export function rowOf(key: string, text: string): PinRow {
   try {
     const row = JSON.parse(text) as Partial<PinRow>
@@ -422,7 +490,7 @@ export function rowOf(key: string, text: string): PinRow {
   }
 }
 
-/** The keys of a pin in `pin-times`. A pin that never expires has none. */
+/** Returns a pin's keys in the `pin-times` index. A pin that never expires has none. */
 function timeKeys(cid: CID, { createdAt, expiresAt }: PinRow): string[] {
   if (expiresAt === undefined) return []
   return [timeKey(CREATED, createdAt), timeKey(EXPIRES, expiresAt)].map(

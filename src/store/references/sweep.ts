@@ -1,23 +1,29 @@
 import type { ChunkInfo } from '../chunks/chunk-store.js'
 
-/** One run of the collector, as seen by the references. */
+/**
+ * The interface through which one run of the garbage collector checks whether chunks may be freed.
+ */
 export interface Sweep {
   /**
-   * Whether a chunk that had no references when it was looked up may be deleted now. This is
-   * synchronous, so that nothing can change between the answer and the mark on the chunk.
+   * Checks whether a chunk that was unreferenced when it was looked up may be deleted now. The
+   * check is synchronous, so that nothing can change before the chunk is marked for deletion.
    *
-   * Returns false when any of these is true:
+   * Returns false if any of the following is true:
+   *
    * - a caller of `keepEverything` doesn't know yet what must be kept
-   * - `meta/` is damaged
-   * - the chunk was stored after the sweep began
-   * - a pin that has no lease is not counted yet
-   * - a referenced manifest cannot be read
-   * - a new reference to the chunk was counted since the sweep began
-   * - a lease covers the chunk, or covered it at some time since the sweep began
+   * - `meta/` is corrupt
+   * - the chunk was stored after the sweep started
+   * - a pin without a lease has not been counted yet
+   * - a referenced manifest can't be read
+   * - a new reference to the chunk has been counted since the sweep started
+   * - a lease covers the chunk, or has covered it at any time since the sweep started
    */
   mayFree(chunk: ChunkInfo): boolean
-  /** Call it when all garbage that this sweep may free has been freed. */
+  /**
+   * Resets the uncollected byte counts that this sweep has covered. Call it once all garbage that
+   * the sweep may free has been freed.
+   */
   collected(): void
-  /** Ends the sweep. Call it exactly once, also after a failure. */
+  /** Finishes the sweep. Call it exactly once, even after a failure. */
   end(): void
 }

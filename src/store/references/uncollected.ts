@@ -1,11 +1,14 @@
-/** Counts the bytes of each account that may be garbage. */
+/** Counts, per account, the stored bytes that may be garbage. */
 import type { SequenceRange } from '../chunks/keys.js'
 
-/** For each account, the stored bytes that garbage collection hasn't examined yet. A restart forgets the counts. */
+/**
+ * Tracks how many stored bytes of each account garbage collection has not examined yet. The counts
+ * are in memory only, and reset on restart.
+ */
 export class Uncollected {
   readonly #nextSequence: () => number
   readonly #totals = new Map<string, number>()
-  /** The counts between the beginnings of two sweeps. */
+  /** The byte counts of each period between the starts of two sweeps. */
   readonly #periods = new Set<SequenceRange & { bytes: Map<string, number> }>()
   #current: { from: number; bytes: Map<string, number> } | undefined
 
@@ -13,21 +16,25 @@ export class Uncollected {
     this.#nextSequence = nextSequence
   }
 
+  /**
+   * Returns the number of bytes that an account has stored and garbage collection has not examined
+   * yet.
+   */
   bytesOf(account: string): number {
     return this.#totals.get(account) ?? 0
   }
 
-  /** Call it before the bytes are stored. */
+  /** Adds bytes to an account's count. Call it before the bytes are stored. */
   add(account: string, bytes: number): void {
     this.#current ??= { from: this.#nextSequence(), bytes: new Map() }
     for (const sums of [this.#current.bytes, this.#totals]) addTo(sums, account, bytes)
   }
 
   /**
-   * Call it when a sweep begins.
+   * Closes the current counting period. Call it when a sweep starts.
    *
-   * @returns a function to call after a complete collection. It forgets the bytes that were counted before the sweep,
-   * except those that a lease has protected
+   * @returns a function to call after a complete collection. It subtracts the bytes that were
+   *   counted before the sweep, except those that a lease was protecting
    */
   beginSweep(isLeased: (range: SequenceRange) => boolean): () => void {
     if (this.#current) this.#periods.add({ ...this.#current, to: this.#nextSequence() })

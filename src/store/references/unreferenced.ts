@@ -1,13 +1,23 @@
 /**
- * Knows the stored chunks that nothing refers to, so that no collection has to read the index.
+ * Tracks the stored chunks that have no references, so that garbage collection never has to scan
+ * the whole index.
  *
- * Each such chunk is in at least one of three places:
- * - behind the saved position in the chunk log, because it is new
- * - in the queue, because it has lost its last reference
- * - in a group. The name of the group says why the chunk is still there, and its totals say how much space that takes
+ * Every unreferenced chunk is in at least one of three places:
  *
- * {@link UnreferencedChunks.sort} moves chunks from the first two places into groups. All of this only nominates: a
- * mistake can keep garbage for longer, but can't delete a chunk. See docs/decisions/0126-garbage-is-queued.md.
+ * - after the saved position in the chunk log, because it is new
+ * - in the queue, because it has lost its last reference. The queue row is written in the same
+ *   batch as the reference count
+ * - in a group. The group's name says why the chunk is still stored, and its totals say how much
+ *   space its chunks take
+ *
+ * {@link UnreferencedChunks.sort} moves chunks from the first two places into groups. While a disk
+ * is unavailable, a second log position stays behind, so that the disk's chunks are scanned when it
+ * returns. If the store was rolled back or has gained unknown chunks, the log is scanned again from
+ * the start.
+ *
+ * All of this only nominates candidates, which are checked again before deletion. A mistake here
+ * can keep garbage around for longer, but can't delete a needed chunk. See
+ * docs/decisions/0126-garbage-is-queued.md.
  */
 import { type AbortOptions, batches } from '../../base/index.js'
 import { DIGEST_BYTES, type Digest, digestKey } from '../../content/index.js'
@@ -15,11 +25,11 @@ import type { ChunkInfo, ChunkStore, SkipOptions } from '../chunks/chunk-store.j
 import { bytesTable, type MetaDb, type MetaRow, textTable } from './meta.js'
 
 export interface UnreferencedChunk extends ChunkInfo {
-  /** The group in which it is now. */
+  /** The chunk's current group, or undefined if it has not been assigned to one yet. */
   group: string | undefined
 }
 
-/** Chooses the group of a chunk. Names must not contain a zero byte. */
+/** Chooses the group for an unreferenced chunk. Group names must not contain a zero byte. */
 export type GroupOf = (chunk: UnreferencedChunk) => Promise<string>
 
 export interface ChunkTotals {
@@ -30,28 +40,46 @@ export interface ChunkTotals {
 export interface UnreferencedComponents {
   meta: MetaDb
   store: Pick<ChunkStore, 'info' | 'listStored' | 'nextSequence' | 'stats'>
-  /** Brings the reference counts up to date. Throws if that isn't possible. */
+  /** Brings the reference counts up to date, and throws if that isn't possible. */
   settle(options: AbortOptions): Promise<void>
   areReferenced(digests: readonly Digest[]): Promise<boolean[]>
-  /** Runs `work` while no reference count can change. */
+  /** Runs `work` while changes to the reference counts are blocked. */
   exclusive<T>(work: () => Promise<T>): Promise<T>
-  /** False while a disk is known to be away or to fail. The store tells which other answers lack a disk. */
+  /**
+   * Returns false while a disk is known to be unavailable or failing. The store reports any other
+   * skipped disks through `onSkippedDisk`.
+   */
   hasAllDisks(): boolean
 }
 
-/** How far the chunk log was read. */
+/** Records how far the chunk log has been scanned. */
 interface Position {
-  /** All chunks with a smaller sequence were read, as far as their disks were there. */
+  /**
+   * All chunks with a lower sequence number have been scanned, except on disks that were
+   * unavailable.
+   */
   next: number
-  /** The same for all disks. Invariant: `nextOfAll <= next`. */
+  /**
+   * All chunks with a lower sequence number have been scanned on every disk. Invariant:
+   * `nextOfAll <= next`.
+   */
   nextOfAll: number
-  /** The largest sequence that was found. A store that is not beyond it has stepped back. */
+  /**
+   * The highest sequence number that the scan has seen. If the store's next sequence number is not
+   * higher, the store was rolled back.
+   */
   largest: number
-  /** At most so many of the chunks before `next` are stored. If there are more, some have come back. */
+  /**
+   * Upper bound on the number of stored chunks before `next`. If the store has more, some chunks
+   * have reappeared.
+   */
   chunksMax: number
 }
 
-/** The row of a chunk in a group. `sequence` is the one with which it came into the group. */
+/**
+ * The row that records a chunk's membership in a group. `sequence` is the chunk's sequence number
+ * at the time it joined.
+ */
 interface Member {
   group: string
   sequence: number
@@ -59,32 +87,41 @@ interface Member {
 }
 
 interface RegroupOptions extends AbortOptions {
-  /** True if the chunks were stored a moment ago. If they are missing now, they are not on a disk that is away. */
+  /**
+   * True if the chunks were in the store a moment ago, so that a missing chunk has been freed and
+   * is not on an unavailable disk.
+   */
   wereFreed?: boolean
 }
 
 const BEGINNING: Position = { next: 0, nextOfAll: 0, largest: 0, chunksMax: 0 }
 const POSITION = 'log-position'
-/** The group of chunks that were not found while a disk was away. */
+/** Name of the group for chunks that could not be found while a disk was unavailable. */
 const AWAY = 'away'
-/** Number of chunks that are looked up and written together. */
+/** Number of chunks that are looked up and written in one batch. */
 const PAGE_CHUNKS = 512
-/** The position is saved after each such range of sequences. */
+/** Size of the sequence range that is scanned between saves of the position. */
 const STEP_BYTES = 1024 ** 3
 const EMPTY = new Uint8Array(0)
 
-/** Only one call of `sort`, `regroup`, `noteFreed` and `recount` may run at a time. */
+/**
+ * Sorts unreferenced chunks into groups, and keeps totals for each group. Calls of `sort`,
+ * `regroup`, `noteFreed` and `recount` must not overlap.
+ */
 export class UnreferencedChunks {
   readonly #components: UnreferencedComponents
   readonly #queue: ReturnType<typeof bytesTable>
-  /** The {@link Member} of each digest. */
+  /** Maps each grouped chunk's digest to its {@link Member} row. */
   readonly #members: ReturnType<typeof bytesTable>
-  /** The same by group and age; see {@link orderKey}. */
+  /** Secondary index of the members, ordered by group and age. See {@link orderKey}. */
   readonly #order: ReturnType<typeof bytesTable>
   readonly #totals: ReturnType<typeof textTable>
   readonly #flags: ReturnType<typeof textTable>
   #position = BEGINNING
-  /** Number of calls of {@link readAgain}. A sort that began before one of them must not save its position. */
+  /**
+   * Number of calls of {@link readAgain} so far. A sort that started before the latest call must
+   * not save its position.
+   */
   #restarts = 0
 
   constructor(components: UnreferencedComponents) {
@@ -97,7 +134,10 @@ export class UnreferencedChunks {
     this.#flags = textTable(meta, 'refs-flags')
   }
 
-  /** Call it after the store has started, and before anything is stored. */
+  /**
+   * Loads the saved scan position, and rewinds it if the store was rolled back. Call it after the
+   * store has started and before anything is stored.
+   */
   async load(): Promise<void> {
     const { store, hasAllDisks } = this.#components
     const saved = await this.#flags.get(POSITION)
@@ -106,14 +146,15 @@ export class UnreferencedChunks {
     const { next, nextOfAll, largest, chunksMax } = this.#position
     const end = store.nextSequence
     if (end >= next) return
-    // The sequences from `end` on are used again. A disk that was restored also has chunks that were freed since.
+    // The sequence numbers from `end` onwards will be reused. A disk restored from a backup also
+    // has chunks that were freed since.
     const isRestored = end <= largest && hasAllDisks()
     const rewound = { next: end, nextOfAll: Math.min(nextOfAll, end), largest: 0, chunksMax }
-    // A full disk must not prevent the start.
+    // Ignore errors, because a full disk must not prevent startup.
     await this.#save(isRestored ? BEGINNING : rewound).catch(() => {})
   }
 
-  /** Lets the next sort read the whole log. */
+  /** Resets the scan position, so that the next sort scans the whole log. */
   readAgain(chunksMax = 0): Promise<void> {
     this.#restarts++
     return this.#save({ ...BEGINNING, chunksMax })
@@ -124,7 +165,10 @@ export class UnreferencedChunks {
     return this.#flags.put(POSITION, JSON.stringify(position))
   }
 
-  /** The rows to write together with reference counts, when digests lose their last reference or get their first one. */
+  /**
+   * Returns the queue rows to write in the same batch as the reference counts, for digests that
+   * lose their last reference or gain their first one.
+   */
   async rowsFor(released: readonly Digest[], referenced: readonly Digest[]): Promise<MetaRow[]> {
     const isMember = await this.#members.hasMany([...referenced])
     return [...released, ...referenced.filter((_, i) => isMember[i])].map(this.#queued)
@@ -134,7 +178,10 @@ export class UnreferencedChunks {
     return { type: 'put', sublevel: this.#queue, key, value: EMPTY }
   }
 
-  /** Queues those of these stored chunks that have neither a reference nor a group. For scrubbing. */
+  /**
+   * Queues any of the given stored chunks that have neither a reference nor a group. Used by
+   * scrubbing.
+   */
   async check(digests: readonly Digest[]): Promise<void> {
     const { meta, areReferenced } = this.#components
     const isReferenced = await areReferenced(digests)
@@ -144,8 +191,8 @@ export class UnreferencedChunks {
   }
 
   /**
-   * Puts the new and the queued chunks into groups. Yields the number of chunks of each page. A caller that stops early
-   * loses little of the progress.
+   * Assigns the new and queued chunks to groups, and yields the number of chunks in each page.
+   * Progress is saved along the way, so a caller that stops early loses little work.
    */
   async *sort(groupOf: GroupOf, options: AbortOptions = {}): AsyncGenerator<number> {
     const { settle, hasAllDisks } = this.#components
@@ -155,15 +202,19 @@ export class UnreferencedChunks {
       yield digests.length
     }
     if (hasAllDisks()) await this.regroup(this.list(AWAY), groupOf, options)
-    // The second run is for chunks that have come back.
+    // Scan a second time if chunks have reappeared.
     if (!(yield* this.#sortLog(groupOf, options))) yield* this.#sortLog(groupOf, options)
   }
 
-  /** @returns false if the log must be read again */
+  /**
+   * Scans the log from the saved position, and assigns the unreferenced chunks to groups.
+   *
+   * @returns false if the log must be scanned again
+   */
   async *#sortLog(groupOf: GroupOf, options: AbortOptions): AsyncGenerator<number, boolean> {
     const { store, hasAllDisks } = this.#components
     const restarts = this.#restarts
-    // The chunks of the groups may be gone.
+    // When starting over, recheck the grouped chunks, because they may be gone.
     if (this.#position.next === 0) await this.regroup(this.#members.keys(), groupOf, options)
     let isOfAll = await this.#canListAll(options)
     const onSkippedDisk = () => {
@@ -187,19 +238,23 @@ export class UnreferencedChunks {
       isOfAll &&= hasAllDisks()
       const nextOfAll = isOfAll ? to : old.nextOfAll
       this.#position = { next: Math.max(old.next, to), nextOfAll, largest, chunksMax }
-      // An idle node writes nothing.
+      // Save only if chunks were found, so that an idle node writes nothing.
       if (chunksMax > old.chunksMax) await this.#save(this.#position)
     }
-    // The store may count chunks that it could not list.
+    // Skip the comparison, because the store may be counting chunks that it could not list.
     if (!isOfAll) return true
-    // An index that is rebuilt lists records again that were freed. An old disk that is added has unknown chunks.
+    // Detect unknown chunks: a rebuilt index lists freed records again, and an old disk that is
+    // added back brings its own chunks.
     const { chunksMax } = this.#position
     if (before.chunks <= chunksMax || (await store.stats(options)).chunks <= chunksMax) return true
     await this.readAgain(before.chunks)
     return false
   }
 
-  /** Tries the disks where the log waits for one, so that the others aren't read again while it still fails. */
+  /**
+   * Checks whether all disks can be listed. If the scan is waiting for a disk, it probes the disks
+   * first, so that the healthy ones aren't rescanned while that disk is still failing.
+   */
   async #canListAll(options: AbortOptions): Promise<boolean> {
     const { store, hasAllDisks } = this.#components
     const { next, nextOfAll: from } = this.#position
@@ -216,7 +271,10 @@ export class UnreferencedChunks {
     return isOfAll ? this.#position.nextOfAll : this.#position.next
   }
 
-  /** Call it after a collection, so that a sort notices when the freed chunks come back. */
+  /**
+   * Lowers the expected chunk count to the store's current count. Call it after a collection, so
+   * that a later sort notices if the freed chunks reappear.
+   */
   async noteFreed(): Promise<void> {
     const { store, hasAllDisks } = this.#components
     const { chunks } = await store.stats()
@@ -224,7 +282,10 @@ export class UnreferencedChunks {
     await this.#save({ ...this.#position, chunksMax: chunks })
   }
 
-  /** Lists the unreferenced chunks that are in no group yet. Writes nothing, so it works on a full disk. */
+  /**
+   * Lists the unreferenced chunks that have not been assigned to a group yet. It writes nothing, so
+   * it works on a full disk.
+   */
   async *unsorted(options: AbortOptions = {}): AsyncGenerator<UnreferencedChunk> {
     const { store } = this.#components
     const range = {
@@ -242,7 +303,7 @@ export class UnreferencedChunks {
     }
   }
 
-  /** Returns those of the chunks that the index has and the reference counts don't. */
+  /** Returns those of the given chunks that are stored but have no references. */
   async among(digests: readonly Digest[]): Promise<UnreferencedChunk[]> {
     const isReferenced = await this.#components.areReferenced(digests)
     return this.#stored(digests.filter((_, i) => !isReferenced[i]))
@@ -255,7 +316,10 @@ export class UnreferencedChunks {
     return infos.flatMap((info, i) => (info ? { ...info, group: memberOf(rows[i])?.group } : []))
   }
 
-  /** Chooses the groups of these chunks anew. Those that are gone or referenced leave their groups. */
+  /**
+   * Reassigns the given chunks to groups. Chunks that have been deleted or have gained a reference
+   * are removed from their groups.
+   */
   async regroup(
     digests: AsyncIterable<Digest> | Iterable<Digest>,
     groupOf: GroupOf,
@@ -276,7 +340,7 @@ export class UnreferencedChunks {
     const digests = [...new Map(page.map((digest) => [digestKey(digest), digest])).values()]
     const wasReferenced = await areReferenced(digests)
     const unreferenced = digests.filter((_, i) => !wasReferenced[i])
-    // A chunk of a group that has got a reference is in the queue.
+    // A grouped chunk that has gained a reference is also in the queue, and is handled from there.
     if (unreferenced.length === 0 && !areQueued) return
     let hadAllDisks = hasAllDisks()
     const onSkippedDisk = () => {
@@ -307,7 +371,10 @@ export class UnreferencedChunks {
     })
   }
 
-  /** Returns the rows that move a chunk to another group, and adds the move to `changes`. */
+  /**
+   * Returns the rows that move a chunk between groups, and adds the effect on the totals to
+   * `changes`.
+   */
   #move(
     key: Digest,
     from: Member | undefined,
@@ -340,14 +407,14 @@ export class UnreferencedChunks {
     })
   }
 
-  /** The totals of the groups that have chunks, by their names. */
+  /** Returns the chunk count and size of each non-empty group, keyed by group name. */
   async totals(): Promise<Map<string, ChunkTotals>> {
     const rows = await this.#totals.iterator().all()
     const groups = rows.filter(([group]) => group !== AWAY)
     return new Map(groups.map(([group, text]) => [group, JSON.parse(text)]))
   }
 
-  /** Lists the chunks of a group, the oldest first, until they have `bytes` together. */
+  /** Lists the chunks in a group, oldest first, until their total size reaches `bytes`. */
   async *list(group: string, { bytes = Infinity } = {}): AsyncGenerator<Digest> {
     let leftBytes = bytes
     const range = { gt: Buffer.from(`${group}\0`), lt: Buffer.from(`${group}\x01`) }
@@ -358,7 +425,10 @@ export class UnreferencedChunks {
     }
   }
 
-  /** Corrects the totals, and queues the chunks of all groups, so that the next sort checks them. For scrubbing. */
+  /**
+   * Recomputes the group totals, and queues all grouped chunks so that the next sort rechecks them.
+   * Used by scrubbing.
+   */
   async recount({ signal }: AbortOptions = {}): Promise<void> {
     const { meta } = this.#components
     const totals = new Map<string, ChunkTotals>()
@@ -377,7 +447,7 @@ export class UnreferencedChunks {
   }
 }
 
-/** Adds a chunk to the totals of its group, or with `by = -1` takes it away. */
+/** Adds a chunk to the totals of its group, or subtracts it if `by` is -1. */
 export function addChunk(
   totals: Map<string, ChunkTotals>,
   { group, sizeBytes }: { group: string; sizeBytes: number },
@@ -391,7 +461,7 @@ function digestsOf(chunks: readonly ChunkInfo[]): Digest[] {
   return chunks.map(({ digest }) => digest)
 }
 
-/** u32 size ‖ f64 sequence ‖ group */
+/** Encodes a member row as u32 size ‖ f64 sequence ‖ group name. */
 function encodeMember({ group, sequence, sizeBytes }: Member): Buffer {
   const row = Buffer.concat([Buffer.alloc(12), Buffer.from(group)])
   row.writeUInt32BE(sizeBytes)
@@ -409,7 +479,10 @@ function memberOf(value: Uint8Array | undefined): Member | undefined {
   }
 }
 
-/** group ‖ 0 ‖ f64 sequence ‖ digest. The bytes of positive floats sort like their values. */
+/**
+ * Encodes a key of the order index as group ‖ 0 ‖ f64 sequence ‖ digest. Positive big-endian floats
+ * sort bytewise in numeric order.
+ */
 function orderKey(member: Member, digest: Digest): Uint8Array {
   const sequence = encodeMember(member).subarray(4, 12)
   return Buffer.concat([Buffer.from(`${member.group}\0`), sequence, digest])

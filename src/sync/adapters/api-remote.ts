@@ -1,4 +1,21 @@
-/** The remote folder of a pair, through the API of a node. */
+/**
+ * Implements the sync engine's `SyncRemote` port on top of a node's API.
+ *
+ * The engine uses paths relative to the pair's remote folder, and this adapter converts them to
+ * paths in the drive. Requests for existing entries carry the id and version that the engine last
+ * saw, so they fail if the entry has changed since. Changes also carry the last seen log position,
+ * so they are not applied to a cluster that has been rolled back.
+ *
+ * Small files are sent and read in batches. Large files use delta transfer. An upload skips the
+ * chunks that are in the replaced version or in the draft of an earlier attempt. A download reuses
+ * the verified prefix of a partial download and the matching chunks of the old local file. Chunking
+ * and hashing run on the device, because one node serves many devices.
+ *
+ * A delta upload is only an optimisation. If the cluster cannot list or read the replaced version,
+ * the whole file is sent, because this device may hold the last good copy.
+ *
+ * The pair's bandwidth limit applies to file content, separately in each direction.
+ */
 import {
   type AbortOptions,
   BandwidthLimit,
@@ -37,12 +54,21 @@ import {
 } from '../engine/index.js'
 import { digestOfBytes, findChunks, type ListedChunk } from './delta.js'
 
-/** A call may have 4 MiB, with its paths. */
+/**
+ * Maximum total size, in bytes, of the files in one batch. A request is limited to 4 MiB, including
+ * its paths.
+ */
 const BATCH_BYTES = 2 * 1024 * 1024
-/** If the list of the replaced version's chunks stalls for this long, the whole file is sent. */
+/**
+ * Idle timeout for listing the chunks of the replaced version. If it expires, the whole file is
+ * sent.
+ */
 const REPLACED_SILENCE_MS = 30_000
 const NS_PER_MS = 1_000_000n
-/** The cluster's times have 64 bits, from the year 1677 to 2262. */
+/**
+ * Largest timestamp, in milliseconds, that the cluster can store. Its 64-bit nanosecond times cover
+ * the years 1677 to 2262.
+ */
 const TIME_MS_MAX = 9_223_372_036_854
 
 export type SyncClient = Pick<
@@ -50,6 +76,7 @@ export type SyncClient = Pick<
   'sync' | 'namespace' | 'devices' | 'uploadChange' | 'downloadPath'
 >
 
+/** Accesses the remote folder of a sync pair through a node's API. */
 export class ApiRemote implements SyncRemote {
   readonly batchBytes: number
   readonly #client: SyncClient
@@ -57,12 +84,18 @@ export class ApiRemote implements SyncRemote {
   readonly #pairId: string
   readonly #sent: BandwidthLimit
   readonly #received: BandwidthLimit
-  /** Ids of files whose version in the cluster could not be read, so that their next upload must be whole. */
+  /**
+   * Ids of files whose current version the cluster could not read, so that their next upload must
+   * send the whole file.
+   */
   readonly #unreadable = new Set<number>()
 
   /**
-   * @param limitBytesPerSecond for the contents of files, in each direction. 0: none
-   * @param pairId names the drafts of its uploads
+   * Creates an adapter for `folder`, an absolute path in the drive.
+   *
+   * @param limitBytesPerSecond bandwidth limit for file content in each direction, or 0 for no
+   *   limit
+   * @param pairId used as the name of this pair's upload drafts
    */
   constructor(client: SyncClient, folder: string, limitBytesPerSecond = 0, pairId = '') {
     this.#pairId = pairId
@@ -73,6 +106,10 @@ export class ApiRemote implements SyncRemote {
     this.#received = new BandwidthLimit(limitBytesPerSecond)
   }
 
+  /**
+   * Returns the remote folder, the cluster's current log position, and whether `seen` is part of
+   * the cluster's history.
+   */
   async check(seen: ClusterPosition | undefined, options: AbortOptions) {
     const request = { path: this.#folder, ...(seen && { seen }) }
     const answer = await this.#client.sync.checkFolder(request, callOf(options))
@@ -86,12 +123,19 @@ export class ApiRemote implements SyncRemote {
     }
   }
 
-  /** True if the cluster knows of nothing that it can't read, also outside of this folder and among past versions. */
+  /**
+   * Checks that the cluster knows of no unreadable data anywhere, including outside this folder and
+   * in earlier versions.
+   */
   async isIntact(options: AbortOptions): Promise<boolean> {
     const request = { path: this.#folder, withHealth: true }
     return (await this.#client.sync.checkFolder(request, callOf(options))).isIntact
   }
 
+  /**
+   * Fetches the user's decisions about mass changes that concern this folder, with paths made
+   * relative to it. Decisions with a `known` id may be omitted.
+   */
   async decisions(known: readonly string[], options: AbortOptions): Promise<MassChangeDecision[]> {
     const request = { path: this.#folder, knownIds: known }
     const found: MassChangeDecision[] = []
@@ -110,10 +154,12 @@ export class ApiRemote implements SyncRemote {
     return found
   }
 
+  /** Creates the pair's remote folder and any missing parents. */
   async createFolder(options: AbortOptions): Promise<void> {
     await this.#client.namespace.mkdir({ path: this.#folder, parents: true }, callOf(options))
   }
 
+  /** Lists the entries of a remote folder whose version is greater than `changedSince`. */
   async list({ path, id }: RemoteVersion, changedSince: number, options: AbortOptions) {
     const request = { path: this.#at(path), id, changedSince }
     const all: RemoteEntry[] = []
@@ -122,6 +168,10 @@ export class ApiRemote implements SyncRemote {
     return all
   }
 
+  /**
+   * Applies a batch of changes in one request, and returns an outcome for each change in the same
+   * order.
+   */
   async apply(given: readonly RemoteChange[], options: ChangeOptions): Promise<RemoteOutcomes> {
     const { pass, seen } = options
     const changes = given.map((change) => this.#changeOf(change))
@@ -132,6 +182,10 @@ export class ApiRemote implements SyncRemote {
     )
   }
 
+  /**
+   * Uploads a large file, skipping the chunks that the cluster already has in the replaced version
+   * or in the draft of an earlier attempt.
+   */
   async upload(
     change: RemoteChange,
     { pieces, sizeBytes, replaced }: Parameters<SyncRemote['upload']>[1],
@@ -157,13 +211,16 @@ export class ApiRemote implements SyncRemote {
     const [outcome] = answer.outcomes
     if (known.length > 0 && outcome instanceof DpsError && outcome.code === 'FAILED_PRECONDITION') {
       this.#unreadable.add(change.id)
-      // With this code, the engine tries again at once.
+      // ABORTED makes the engine retry immediately.
       answer.outcomes = [new DpsError('ABORTED', outcome.message)]
     }
     return answer
   }
 
-  /** None if they can't be listed. This device may then have the last good copy. */
+  /**
+   * Lists the chunks of the version that an upload replaces. Returns an empty list if they cannot
+   * be listed, so that the upload proceeds: this device may hold the last good copy.
+   */
   async #replacedChunks(file: RemoteVersion, options: AbortOptions): Promise<ListedChunk[]> {
     const controller = childController(options.signal)
     const giveUp = () => controller.abort(noAnswer('the list of chunks', REPLACED_SILENCE_MS))
@@ -201,13 +258,20 @@ export class ApiRemote implements SyncRemote {
     }
   }
 
-  /** The device cuts, because a node serves many of them. */
+  /**
+   * Yields the upload parts for one new chunk. The device chooses the chunk boundaries, because one
+   * node serves many devices.
+   */
   async *#newChunk(bytes: Uint8Array, options: AbortOptions): AsyncGenerator<UploadPart> {
-    // The node ignores a shorter cut.
+    // The node ignores the boundary of a shorter chunk.
     if (bytes.length >= MIN_CHUNK_BYTES) yield { chunkBytes: bytes.length }
     yield* this.#sent.slices(bytes, options)
   }
 
+  /**
+   * Reads several small files in one request. Returns the content or the error for each file, in
+   * the order given.
+   */
   async read(versions: readonly RemoteVersion[], options: AbortOptions) {
     const files = versions.map((file) => this.#fileOf(file))
     const { outcomes } = await this.#client.sync.readFiles({ files }, callOf(options))
@@ -216,6 +280,10 @@ export class ApiRemote implements SyncRemote {
     return outcomes.map(({ failure, data }) => (failure ? errorOf(failure) : data))
   }
 
+  /**
+   * Verifies the prefix left by an earlier partial download, and returns a stream of the remaining
+   * bytes. Chunks that the old local file contains are read from that file.
+   */
   async download(file: RemoteVersion, sources: DownloadSources, options: AbortOptions) {
     const { old, part, onKept } = sources
     const { cid, chunks } = await this.#chunksOf(file, options)
@@ -233,7 +301,7 @@ export class ApiRemote implements SyncRemote {
     options: AbortOptions,
   ): AsyncGenerator<Uint8Array> {
     const { cid, chunks, keptBytes, old } = from
-    /** The offsets in `old`, by digest. */
+    /** Offsets of the reusable chunks in `old`, keyed by digest. */
     const here = new Map<string, number>()
     let oldOffset = 0
     for await (const { bytes, chunk } of findChunks(old ? piecesOf(old) : [], chunks)) {
@@ -271,6 +339,10 @@ export class ApiRemote implements SyncRemote {
     }
   }
 
+  /**
+   * Checks whether a local file has the same content as a remote file by comparing chunk digests,
+   * without downloading it.
+   */
   async isEqual(file: RemoteVersion, local: DiskFile, options: AbortOptions): Promise<boolean> {
     const { chunks } = await this.#chunksOf(file, options)
     if (sizeOf(chunks) !== local.stat().sizeBytes) return false
@@ -279,6 +351,9 @@ export class ApiRemote implements SyncRemote {
     return matching === chunks.length
   }
 
+  /**
+   * Asks the cluster to hash the first `sizeBytes` of a file, and returns the SHA-256 in base64.
+   */
   async hash(file: RemoteVersion, sizeBytes: number, options: AbortOptions): Promise<string> {
     const request = { ...this.#fileOf(file), sizeBytes }
     let hash = ''
@@ -287,6 +362,10 @@ export class ApiRemote implements SyncRemote {
     return hash
   }
 
+  /**
+   * Lists the files and earlier versions in this folder whose content the cluster is known to have
+   * lost.
+   */
   async lost(options: AbortOptions): Promise<LostFile[]> {
     const all: LostFile[] = []
     const pages = this.#client.sync.listLostFiles({ path: this.#folder }, callOf(options))
@@ -338,7 +417,7 @@ export class ApiRemote implements SyncRemote {
   }
 }
 
-/** Yields the bytes of the chunks with which a local file begins. */
+/** Yields the leading chunks of a local file for as long as they match the digests in `chunks`. */
 async function* matchingChunks(
   file: DiskFile,
   chunks: readonly ListedChunk[],

@@ -1,4 +1,7 @@
-/** The database of a pair, in LevelDB. Its lock lets only one process at a time sync the pair. */
+/**
+ * Stores a sync pair's database in LevelDB. LevelDB's lock ensures that only one process at a time
+ * syncs the pair.
+ */
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Level } from 'level'
@@ -22,25 +25,41 @@ import {
 
 const LOCKED_RETRY_MS = 50
 const PAGE_RECORDS = 1000
-/** Each thread of the pool keeps as much memory as it has ever needed for a page or for the write buffer. */
+/**
+ * Maximum size, in bytes, of a page of records read at once. This and the write buffer are small
+ * because each thread in the pool retains the most memory it has ever needed for them.
+ */
 const PAGE_BYTES = 64 * 1024
 const WRITE_BUFFER_BYTES = 1024 * 1024
-/** The file with a large write, and the key of its index. The key exists while the database has only a part of that write. */
+/**
+ * Name of the journal file for large writes, and the key under which its index is stored. The key
+ * exists while such a write is only partly applied.
+ */
 const JOURNAL = 'journal'
 const NAME = 'the database of this pair'
 
 interface OpenOptions extends AbortOptions {
-  /** Called repeatedly while it waits for another process. */
+  /** Called repeatedly while waiting for another process to release the database. */
   onWait?: (() => void) | undefined
-  /** Verifies only the MANIFEST and the logs, so that the cost doesn't depend on the number of files. */
+  /**
+   * Verifies only the MANIFEST and the logs, so that the cost of opening does not depend on the
+   * number of files.
+   */
   skipsTables?: boolean
 }
 
+/**
+ * LevelDB-backed record store for a sync pair. Writes that are too large for one batch go through a
+ * journal file to remain atomic.
+ */
 export class PairDatabase implements RecordStore {
   readonly #db: Level<string, string>
   readonly #journalPath: string
   #isDamaged = false
-  /** Set while the database may have a part of a write. All calls then fail with it, until the next `open`. */
+  /**
+   * Set while a write may be only partly applied. If the write fails, all calls fail with this
+   * error until the database is reopened.
+   */
   #unfinished: DpsError | undefined
 
   private constructor(db: Level<string, string>) {
@@ -49,8 +68,9 @@ export class PairDatabase implements RecordStore {
   }
 
   /**
-   * Verifies and opens the database. It waits while another process has it open, and completes an interrupted write. A
-   * corrupt database is replaced by an empty one, which makes the next pass merge both sides.
+   * Verifies and opens the database, waiting while another process has it open, and completes any
+   * interrupted write. A corrupt database is replaced with an empty one, which makes the next pass
+   * merge both sides.
    */
   static async open(
     path: string,
@@ -58,12 +78,12 @@ export class PairDatabase implements RecordStore {
   ): Promise<PairDatabase> {
     const create = () =>
       durableLevel<string, string>(path, { cacheSize: 0, writeBufferSize: WRITE_BUFFER_BYTES })
-    // While it waits for another process, it doesn't read the tables again and again.
+    // Avoid verifying the tables again on every retry while another process holds the lock.
     const beforeOpen = async () => {
       skipsTables = true
     }
     let isReplaced = false
-    /** Undefined if another process is using the database. */
+    /** Tries once to open the database. Returns undefined if another process is using it. */
     const attempt = async (): Promise<PairDatabase | undefined> => {
       try {
         const checks = { readsTables: !skipsTables, beforeOpen }
@@ -85,7 +105,9 @@ export class PairDatabase implements RecordStore {
     }
   }
 
-  /** Closes the database if it fails. */
+  /**
+   * Replays the journal of an interrupted write, if there is one. Closes the database on failure.
+   */
   async #recover(): Promise<void> {
     try {
       const text = await this.#db.get(JOURNAL)
@@ -98,21 +120,23 @@ export class PairDatabase implements RecordStore {
     }
   }
 
-  /** If damage was found meanwhile, it deletes the database. */
+  /** Closes the database, and deletes it if corruption was detected while it was open. */
   async close(): Promise<void> {
     await this.#db.close()
     if (this.#isDamaged) await destroy(this.#db.location)
   }
 
+  /** Returns the value stored under a key, or undefined if there is none. */
   get(key: string): Promise<string | undefined> {
     return this.#checked(() => this.#db.get(key))
   }
 
+  /** Yields all records in key order, one page at a time. */
   async *records(): AsyncGenerator<[string, string][]> {
     const options = { highWaterMarkBytes: PAGE_BYTES, fillCache: false }
     const iterator = this.#db.iterator(options as object)
     try {
-      // The next page is read while the caller works on this one.
+      // Prefetch the next page while the caller processes this one.
       let next = this.#checked(() => iterator.nextv(PAGE_RECORDS))
       for (let page = await next; page.length > 0; page = await next) {
         next = this.#checked(() => iterator.nextv(PAGE_RECORDS))
@@ -124,6 +148,7 @@ export class PairDatabase implements RecordStore {
     }
   }
 
+  /** Writes the records atomically and durably. An undefined value deletes its key. */
   write(records: Iterable<[string, string | undefined]>): Promise<void> {
     return this.#checked(() => {
       const pages = pagesOf(records)
@@ -137,7 +162,7 @@ export class PairDatabase implements RecordStore {
     try {
       index = writeJournal(this.#journalPath, ...pages)
     } catch (error) {
-      // It may have filled the disk.
+      // The journal may have filled the disk.
       await rm(this.#journalPath, { force: true })
       throw error
     }
@@ -159,7 +184,10 @@ export class PairDatabase implements RecordStore {
     await this.#writePage([[JOURNAL], [undefined]])
   }
 
-  /** Each page is synced: in LevelDB, a synced write doesn't make the earlier ones durable. */
+  /**
+   * Writes one page as a synced batch. Every page is synced, because in LevelDB a synced write does
+   * not make earlier unsynced writes durable.
+   */
   #writePage([keys, values]: RecordPage): Promise<void> {
     const operations = keys.map((key, at) => {
       const value = values[at]
@@ -170,6 +198,7 @@ export class PairDatabase implements RecordStore {
     return writeBatch<string>(this.#db, operations, { sync: true })
   }
 
+  /** Deletes all records. */
   clear(): Promise<void> {
     return this.#checked(() => this.#db.clear())
   }
@@ -185,7 +214,10 @@ export class PairDatabase implements RecordStore {
   }
 }
 
-/** Deletes the database under LevelDB's lock, without reading it. @returns false if another process has it open */
+/**
+ * Deletes the database while holding LevelDB's lock, without reading it.
+ * @returns false if another process has it open
+ */
 async function destroy(path: string): Promise<boolean> {
   try {
     await destroyLevel(path)
@@ -196,7 +228,10 @@ async function destroy(path: string): Promise<boolean> {
   }
 }
 
-/** UNAVAILABLE would say that the cluster can't be reached. */
+/**
+ * Converts a LevelDB error into a DpsError. UNAVAILABLE becomes FAILED_PRECONDITION, because
+ * callers would take it to mean that the cluster is unreachable.
+ */
 function failureOf(thrown: unknown): DpsError {
   const error = levelError(thrown, NAME)
   if (error.code !== 'UNAVAILABLE') return error

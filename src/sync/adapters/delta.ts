@@ -1,37 +1,47 @@
-/** Finds the chunks of one version of a file in the bytes of another one, so that only the rest has to travel. */
+/**
+ * Finds the chunks of one version of a file in another version, so that only the differences need
+ * to be transferred.
+ */
 import { createHash } from 'node:crypto'
 import { FastCdc, fastCdcChunking, MAX_CHUNK_BYTES } from '../../content/index.js'
 import type { Pieces } from '../engine/index.js'
 
 export interface ListedChunk {
-  /** The SHA-256, in base64. */
+  /** SHA-256 of the chunk, in base64. */
   digest: string
   offset: number
   sizeBytes: number
 }
 
-/** Some bytes, in their order. `chunk` is set if they are a known one. */
+/** A consecutive range of the scanned file. `chunk` is set if the range matches a known chunk. */
 export interface DeltaPart {
   bytes: Uint8Array
   chunk: ListedChunk | undefined
-  /** Of bytes that are no known chunk, if it was computed. */
+  /** Digest of a range that matches no known chunk, if it was already computed. */
   digest?: string
 }
 
 const CHUNKING = fastCdcChunking()
-/** A known chunk may begin anywhere in the next new one. */
+/**
+ * Lookahead that the finder needs, in bytes, because a known chunk may start anywhere within the
+ * next new chunk.
+ */
 const AHEAD_BYTES = CHUNKING.maxBytes + MAX_CHUNK_BYTES
 const WINDOW_BYTES = 3 * AHEAD_BYTES
 
+/** Returns the SHA-256 of the bytes in base64. */
 export function digestOfBytes(bytes: Uint8Array): string {
   return createHash('sha256').update(bytes).digest('base64')
 }
 
 /**
- * A chunk is found where it is expected: at the same distance from the last found one as in `known`. That works for all
- * chunkings, and after changes that move no bytes. Chunks of FastCDC are also found after an insertion or a removal.
+ * Splits a stream into consecutive parts, and marks the parts that match a known chunk.
  *
- * @param known the chunks of a whole file, in their order
+ * Each chunk is first looked for at its expected offset, which is the same distance from the last
+ * match as in `known`. This works for any chunking method, as long as the edits did not shift any
+ * bytes. FastCDC chunks are also found after an insertion or deletion.
+ *
+ * @param known the chunks of a whole file, in order
  */
 export async function* findChunks(
   pieces: Pieces,
@@ -62,9 +72,12 @@ class ChunkFinder {
   readonly #known: readonly ListedChunk[]
   readonly #byDigest: Map<string, number>
   readonly #cutter = new FastCdc(CHUNKING)
-  /** The offset in the known file that the next byte would have, if nothing has moved since the last found chunk. */
+  /**
+   * Offset in the known file that corresponds to the next byte, assuming that nothing has shifted
+   * since the last match.
+   */
   #offset = 0
-  /** The first known chunk that doesn't begin before `#offset`. */
+  /** Index of the first known chunk that starts at or after `#offset`. */
   #expected = 0
 
   constructor(known: readonly ListedChunk[]) {
@@ -72,7 +85,11 @@ class ChunkFinder {
     this.#byDigest = new Map(known.map(({ digest }, at) => [digest, at]))
   }
 
-  /** @param rest begins after the last part. It is the end of the file, or has at least `AHEAD_BYTES` */
+  /**
+   * Returns the next part from the start of `rest`.
+   * @param rest the bytes after the previous part. It must reach the end of the file or be at least
+   *   `AHEAD_BYTES` long
+   */
   next(rest: Uint8Array): DeltaPart {
     while ((this.#known[this.#expected]?.offset ?? Infinity) < this.#offset) this.#expected++
     const expected = this.#known[this.#expected]
@@ -84,7 +101,7 @@ class ChunkFinder {
     const digest = digestOfBytes(rest.subarray(0, length))
     const at = this.#byDigest.get(digest)
     if (at !== undefined) return this.#found(rest, at)
-    // The new bytes end where the next known chunk begins, if that one is unchanged.
+    // If the next known chunk is unchanged, the new bytes end where it starts.
     const following = distance === 0 ? this.#known[this.#expected + 1] : expected
     const gap = following ? following.offset - this.#offset : Infinity
     const isUnchanged =

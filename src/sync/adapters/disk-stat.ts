@@ -1,9 +1,13 @@
-/** Converts the results of Node's `stat`. Both of its forms give the same values, except that bigints keep large ids exact. */
+/**
+ * Converts the results of Node's `stat`. The number and bigint forms produce the same values,
+ * except that bigints keep large ids exact.
+ */
 import type { BigIntStats, Stats } from 'node:fs'
 import type { DiskStat } from '../engine/index.js'
 
 const SECOND_NS = 1_000_000_000n
 
+/** Converts either form of Node's `stat` result into a {@link DiskStat}. */
 export function diskStatOf(stats: Stats | BigIntStats): DiskStat {
   const kind = kindOf(stats)
   const isBig = 'mtimeNs' in stats
@@ -25,7 +29,10 @@ function kindOf(stats: Stats | BigIntStats): DiskStat['kind'] {
   return stats.isSymbolicLink() ? 'symlink' : 'other'
 }
 
-/** As a bigint, Node.js returns an id with the highest bit set as a negative value. */
+/**
+ * Reinterprets a 64-bit id as unsigned. In bigint mode, Node.js returns a negative value if the
+ * highest bit is set.
+ */
 function unsigned(id: bigint): bigint {
   return BigInt.asUintN(64, id)
 }
@@ -34,7 +41,10 @@ function inodeOf(id: bigint): DiskStat['inode'] {
   return id <= Number.MAX_SAFE_INTEGER ? Number(id) : id
 }
 
-/** Rounds exactly as Node.js does for plain numbers, because saved stamps are compared with the result. */
+/**
+ * Converts nanoseconds to milliseconds. It rounds exactly as Node.js does for non-bigint stats,
+ * because the result is compared with saved timestamps.
+ */
 function millisecondsOf(timeNs: bigint): number {
   const fractionNs = ((timeNs % SECOND_NS) + SECOND_NS) % SECOND_NS
   return Number((timeNs - fractionNs) / SECOND_NS) * 1000 + Number(fractionNs) / 1e6

@@ -1,21 +1,35 @@
-/** Gives a new file the owner, group, extended attributes and ACL (acl(5)) of the file that it replaces. */
+/**
+ * Gives a new file the owner, group, extended attributes and ACL (acl(5)) of the file that it
+ * replaces.
+ */
 import * as fs from 'node:fs'
 import { DpsError } from '../../base/index.js'
 import { xattr } from '../../filesystem/index.js'
 
 const { O_RDONLY, O_NOFOLLOW = 0, O_NONBLOCK = 0 } = fs.constants
 const POSIX_ACL = 'system.posix_acl_access'
-/** They describe the old bytes, or give them privileges. Like the setuid bit, they must not pass to bytes from elsewhere. */
+/**
+ * Attributes that describe the old content or grant it privileges. Like the setuid bit, they must
+ * not be carried over to content that comes from elsewhere.
+ */
 const OF_CONTENT = /^(?:security\.(?:capability|ima|evm)|com\.apple\.(?:decmpfs|cs\..*))$/
-/** Other attributes belong to the system, which sets them by itself and may refuse a change. */
+/**
+ * Attributes that must be preserved. All others are managed by the system, which sets them itself
+ * and may refuse to change them.
+ */
 const ESSENTIAL = /^(?:user|system|trusted)\./
 
 /**
- * At no moment may anybody use the new file who can't use the old one, if only its owner could use it before. Symlinks get
- * or give only the owner and group. Only root can keep the owner of another user's file.
+ * Copies the owner, group, extended attributes and ACL from one file to another, and then sets the
+ * mode. Provided that the new file starts out accessible only to its owner, it is never accessible
+ * to anyone who cannot access the old file.
  *
- * @param mode the permission bits at the end. Undefined: they stay
- * @throws FAILED_PRECONDITION if an attribute can't be kept, or a group that has other rights than everybody
+ * If either entry is a symlink, only the owner and group are copied. Only root can preserve the
+ * owner of another user's file.
+ *
+ * @param mode the final permission bits, or undefined to leave them unchanged
+ * @throws FAILED_PRECONDITION if an attribute cannot be preserved, or if the group cannot be
+ *   preserved and has different permissions from other users
  */
 export function copyAccess(from: string, to: string, mode: number | undefined): void {
   const old = fs.lstatSync(from)
@@ -25,9 +39,10 @@ export function copyAccess(from: string, to: string, mode: number | undefined): 
   if (!hasGroup && (attributes.has(POSIX_ACL) || (mode >> 3) % 8 !== mode % 8))
     throw cannotKeep(`its group ${old.gid}, of which this user is no member`)
   const own = attributesOf(to)
-  // It comes from a default ACL of the folder in which the file was written.
+  // This ACL was inherited from the default ACL of the folder in which the file was written.
   if (own.has(POSIX_ACL) && !attributes.has(POSIX_ACL)) xattr().removeAttributeSync(to, POSIX_ACL)
-  // An ACL may take away the right to write, which the other attributes need.
+  // Set ACLs last, because they may revoke the write permission that is needed to set the other
+  // attributes.
   const isAcl = (name: string) => Number(name.startsWith('system.'))
   for (const [name, value] of [...attributes].sort(([a], [b]) => isAcl(a) - isAcl(b))) {
     try {
@@ -36,7 +51,7 @@ export function copyAccess(from: string, to: string, mode: number | undefined): 
       if (ESSENTIAL.test(name)) throw cannotKeep(`its attribute ${name}`, cause)
     }
   }
-  // `chmod` would follow a symlink that has taken the place of the file.
+  // `chmod` would follow a symlink that has replaced the file.
   const fd = fs.openSync(to, O_RDONLY | O_NOFOLLOW | O_NONBLOCK)
   try {
     fs.fchmodSync(fd, mode)
@@ -45,7 +60,10 @@ export function copyAccess(from: string, to: string, mode: number | undefined): 
   }
 }
 
-/** As far as this user and the file system allow it. @returns whether the entry has the group now */
+/**
+ * Sets the owner and group of an entry, as far as this user and the file system permit.
+ * @returns whether the entry now has the requested group
+ */
 export function setOwner(path: fs.PathLike, { uid, gid }: Pick<fs.Stats, 'uid' | 'gid'>): boolean {
   const own = fs.lstatSync(path)
   if (own.uid === uid && own.gid === gid) return true
@@ -67,7 +85,7 @@ function attributesOf(path: string): Map<string, Buffer> {
   try {
     if (process.platform !== 'win32') names = xattr().listAttributesSync(path)
   } catch (cause) {
-    // The library tells the number of the system's error only in its text. 95 and 45: ENOTSUP on Linux and macOS.
+    // The library reports the errno only in its message. ENOTSUP is 95 on Linux and 45 on macOS.
     if (!/\(os error (?:95|45)\)$/.test(String(cause)))
       throw cannotKeep('its extended attributes', cause)
   }

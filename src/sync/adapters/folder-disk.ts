@@ -1,4 +1,19 @@
-/** The local folder of a pair, in the file system of this machine. */
+/**
+ * Implements the sync engine's `SyncDisk` port for a folder in this machine's file system.
+ *
+ * Metadata calls are synchronous, so that as little time as possible passes between the engine
+ * checking an entry and changing it. Large reads and writes, and fsync, run on the thread pool. A
+ * hung disk can therefore block the whole process, which is why the daemon runs each pair in its
+ * own process.
+ *
+ * Other programs may replace any entry at any time. Files are opened without following symlinks and
+ * without blocking on named pipes, and a download fails if another program appears to have written
+ * to it.
+ *
+ * This adapter also hides the differences between platforms and file systems: inode numbers beyond
+ * 53 bits, names that are not valid UTF-8, missing support for fsync or symlinks, and pools in
+ * which a rename between disks must be done by copying.
+ */
 import * as fs from 'node:fs'
 import { basename, dirname } from 'node:path'
 import { promisify } from 'node:util'
@@ -31,35 +46,61 @@ const [read, writev, fsync] = [promisify(fs.read), promisify(fs.writev), promisi
 const ftruncate = promisify(fs.ftruncate)
 const { O_RDONLY, O_WRONLY, O_NOFOLLOW = 0, O_NONBLOCK = 0 } = fs.constants
 
-/** For so few bytes, the way to another thread takes longer than the call itself. */
+/**
+ * Maximum size, in bytes, of a read or write that is done synchronously. At this size, dispatching
+ * to the thread pool costs more than the call itself.
+ */
 const SYNCHRONOUS_BYTES = 64 * 1024
 const WRITE_BYTES = 1024 * 1024
-/** On a slow line, pieces wait at most about this long for others, so that a crash loses little. */
+/**
+ * Approximate maximum time for which downloaded data is buffered before it is written, so that a
+ * crash on a slow connection loses little.
+ */
 const GATHER_MS = 1_000
-/** The lists of open files and mounts are used for this long, because making them takes longer than copying a small file. */
+/**
+ * How long the lists of open files and mount points are cached, because building them takes longer
+ * than copying a small file.
+ */
 const COPY_CHECK_MS = 250
-/** Errors that mean that a file system or a kind of entry doesn't support `fsync`, not that data was lost. */
+/**
+ * Error codes which mean that the file system or the type of entry does not support `fsync`, rather
+ * than that data was lost.
+ */
 const NO_FSYNC = ['EINVAL', 'ENOTSUP', 'ENOSYS', 'EPERM', 'EISDIR', 'EBADF', 'EROFS']
-/** Also for a file that is read-only, that another program has locked, or that has just been renamed. */
+/**
+ * Error codes to ignore when flushing a file. The additional codes occur if it is read-only, locked
+ * by another program, or has just been renamed.
+ */
 const NO_FILE_FSYNC = [...NO_FSYNC, 'EACCES', 'EBUSY', 'ENOENT']
-/** FAT has no symlinks, and Windows allows them only to some users. */
+/**
+ * Error codes which mean that symlinks cannot be created. FAT has no symlinks, and Windows allows
+ * them only for some users.
+ */
 const NO_SYMLINKS = ['ENOSYS', 'ENOTSUP', 'EPERM']
 
 type Track = <T>(call: Promise<T>) => Promise<T>
 
+/** Accesses the local folder of a sync pair. All paths are relative to that folder. */
 export class FolderDisk implements SyncDisk {
   readonly #root: string
   readonly #platform: NodeJS.Platform
   readonly watch: (path: string) => void
   readonly #onStat: (() => void) | undefined
-  /** Calls that run in another thread. */
+  /** File system calls that are in flight on the thread pool. */
   readonly #running = new Set<Promise<unknown>>()
-  /** Set once an inode number has exceeded 53 bits, as on NTFS. Until then, the faster `stat` with plain numbers is exact. */
+  /**
+   * Set once an inode number has exceeded 53 bits, as happens on NTFS. Until then, the faster
+   * non-bigint `stat` is exact.
+   */
   #hasLargeInodes = false
 
   /**
-   * @param options.platform decides which names are forbidden, how files are flushed, and whether renames are retried
-   * @param options.onStat shows that the disk answers, while a long listing blocks the event loop
+   * Creates an adapter for the folder at `root`.
+   *
+   * @param options.platform determines which names are forbidden, how files are flushed, and
+   *   whether renames are retried
+   * @param options.onStat called for each `stat`, to show that the disk is responding while a long
+   *   listing blocks the event loop
    */
   constructor(
     root: string,
@@ -71,14 +112,17 @@ export class FolderDisk implements SyncDisk {
     this.#onStat = options.onStat
   }
 
-  /** Resolves when the disk has answered, also with an error. If it hangs, this may block the whole process. */
+  /**
+   * Resolves once the disk has responded, even if with an error. If the disk hangs, this may block
+   * the whole process.
+   */
   async answers(): Promise<void> {
     try {
-      // Unlike `stat`, this call is not answered from a cache.
+      // Unlike `stat`, this call is not served from a cache.
       this.freeBytes()
       if (this.#running.size > 0) await Promise.race(this.#running)
     } catch {
-      // The next pass finds the error too.
+      // The next pass will run into the same error.
     }
   }
 
@@ -91,10 +135,14 @@ export class FolderDisk implements SyncDisk {
     return path === '' ? this.#root : localPath(`${this.#root}/${path}`)
   }
 
+  /**
+   * Returns the status of an entry, or undefined if it does not exist. A symlink is followed only
+   * if it is the root.
+   */
   stat(path: string): DiskStat | undefined {
     this.#onStat?.()
     try {
-      // The folder of the pair may be a symlink to its new place.
+      // The pair's folder may be a symlink to its new location.
       const stat = path === '' ? fs.statSync : fs.lstatSync
       return this.#exactStat((bigint) => stat(this.#at(path), { bigint, throwIfNoEntry: false }))
     } catch (error) {
@@ -113,18 +161,21 @@ export class FolderDisk implements SyncDisk {
     return this.#exactStat(stat)
   }
 
+  /** Lists the names in a folder. Names that are not valid UTF-8 are decoded with `nameOfBytes`. */
   names(path: string): string[] {
     const names = fs.readdirSync(this.#at(path))
     if (!names.some((name) => name.includes('\ufffd'))) return names
     return fs.readdirSync(this.#at(path), 'buffer').map(nameOfBytes)
   }
 
+  /** Returns the target of a symlink. */
   readLink(path: string): string {
     return nameOfBytes(fs.readlinkSync(this.#at(path), 'buffer'))
   }
 
+  /** Opens a file for reading, without following a symlink. The caller must close it. */
   open(path: string): DiskFile {
-    // A named pipe may have taken the place of the file.
+    // Open without blocking, because a named pipe may have replaced the file.
     const fd = fs.openSync(this.#at(path), O_RDONLY | O_NOFOLLOW | O_NONBLOCK)
     const calls = new Set<Promise<unknown>>()
     const using: Track = (call) => {
@@ -136,14 +187,18 @@ export class FolderDisk implements SyncDisk {
       read: (offset, length) => using(readAt(fd, offset, length)),
       flush: () => using(this.#flush(path, fd)),
       close: () => {
-        // Another file may get the number of the descriptor.
+        // Wait for calls in flight, because the descriptor number may be reused for another file.
         if (calls.size === 0) fs.closeSync(fd)
         else void Promise.allSettled(calls).then(() => fs.close(fd, () => {}))
       },
     }
   }
 
-  /** @param fd open for reading, which is enough except on Windows: `FlushFileBuffers` needs write access */
+  /**
+   * Flushes a file to disk, and ignores errors which mean that it cannot be flushed.
+   * @param fd a read-only descriptor. That is sufficient except on Windows, where
+   *   `FlushFileBuffers` requires write access
+   */
   async #flush(path: string, fd: number): Promise<void> {
     let writable: number | undefined
     try {
@@ -156,6 +211,11 @@ export class FolderDisk implements SyncDisk {
     }
   }
 
+  /**
+   * Creates a file, or continues a partial one after `keptBytes`, then sets its modification time
+   * and fsyncs it.
+   * @throws ABORTED if another program appears to have modified the file during the write
+   */
   async write(path: string, pieces: Pieces, options: WriteOptions): Promise<void> {
     const { mode, mtimeMs, keptBytes } = options
     const flags = keptBytes === undefined ? 'wx' : O_WRONLY | O_NOFOLLOW | O_NONBLOCK
@@ -173,20 +233,30 @@ export class FolderDisk implements SyncDisk {
     }
   }
 
+  /** Sets the mode, the modification time, or both, of an entry. */
   setAttributes(path: string, { mode, mtimeMs }: { mode?: number; mtimeMs?: number }): void {
     if (mode !== undefined) fs.chmodSync(this.#at(path), mode)
     if (mtimeMs !== undefined) fs.lutimesSync(this.#at(path), new Date(), timeOf(mtimeMs))
   }
 
+  /**
+   * Copies the owner, group, extended attributes and ACL from one entry to another, and then
+   * applies `mode`.
+   */
   copyAccess(from: string, to: string, mode: number | undefined): void {
     copyAccess(`${this.#root}/${from}`, `${this.#root}/${to}`, mode)
   }
 
+  /**
+   * Gives the entry `to` the owner and group of `folder`. Does nothing unless this process runs as
+   * root.
+   */
   copyOwner(folder: string, to: string): void {
     if (process.geteuid?.() !== 0) return
     const fd = fs.openSync(this.#at(folder), O_RDONLY | O_NONBLOCK)
     try {
-      // If a user swaps the folder for a symlink now, no entry of another folder must become that user's.
+      // Resolve the path through the descriptor. Otherwise a user could swap the folder for a
+      // symlink and gain ownership of an entry in another folder.
       const isInside = process.platform === 'linux' && dirname(to) === (folder || '.')
       const path = isInside ? localPath(`/proc/self/fd/${fd}/${basename(to)}`) : this.#at(to)
       setOwner(path, fs.fstatSync(fd))
@@ -195,16 +265,22 @@ export class FolderDisk implements SyncDisk {
     }
   }
 
+  /** Creates a folder whose parent already exists. */
   mkdir(path: string, mode: number): void {
     fs.mkdirSync(this.#at(path), mode)
   }
 
+  /**
+   * Creates a symlink at `path` that points to `target`.
+   * @throws FAILED_PRECONDITION if symlinks are not supported here or, on Windows, if the target is
+   *   a network or device path
+   */
   symlink(target: string, path: string): void {
-    // Windows would log in to that machine with the user's account.
+    // Windows would log in to the remote machine with the user's credentials.
     if (this.#platform === 'win32' && /^(?:[/\\]{2}|[/\\]\?\?)/.test(target))
       throw new DpsError('FAILED_PRECONDITION', 'its target is on another machine, or a device')
     try {
-      // Without a type, Node.js looks at the target.
+      // Without an explicit type, Node.js would access the target.
       fs.symlinkSync(target, this.#at(path), 'file')
     } catch (cause) {
       if (!NO_SYMLINKS.includes((cause as NodeJS.ErrnoException).code ?? '')) throw cause
@@ -212,12 +288,18 @@ export class FolderDisk implements SyncDisk {
     }
   }
 
+  /** Creates a hard link `to` for the file `from`. */
   link(from: string, to: string): void {
     fs.linkSync(this.#at(from), this.#at(to))
   }
 
+  /**
+   * Renames an entry, falling back to copying and deleting it between the disks of a pool.
+   * @throws ABORTED if either path has changed before a retry
+   */
   rename(from: string, to: string): void {
-    // The time of a folder in the trash tells when its last file arrived, but a rename on exfat-fuse doesn't set it.
+    // A trash folder's modification time records when its last file arrived, but a rename on
+    // exfat-fuse does not update it.
     if (to.startsWith(`${TRASH}/`)) this.setAttributes(dirname(to), { mtimeMs: Date.now() })
     const checked = [from, to].map((path) => ({ path, before: this.stat(path) }))
     renamePathSync(this.#at(from), this.#at(to), {
@@ -235,7 +317,10 @@ export class FolderDisk implements SyncDisk {
     })
   }
 
-  /** Returns a check for the entries that are moved by copying. Unlike a rename, that would lose later writes and empty a mount. */
+  /**
+   * Returns a function that rejects open files and mount points when a move is done by copying.
+   * Unlike a rename, copying would lose later writes and would empty the mounted file system.
+   */
   #copyCheck(): (absolutePath: string) => void {
     let known: { isOpen(path: string): boolean; mounts: ReadonlySet<string>; atMs: number }
     return (absolutePath) => {
@@ -248,14 +333,20 @@ export class FolderDisk implements SyncDisk {
     }
   }
 
+  /** Deletes a file or symlink. */
   unlink(path: string): void {
     fs.unlinkSync(this.#at(path))
   }
 
+  /** Deletes an empty folder. */
   rmdir(path: string): void {
     fs.rmdirSync(this.#at(path))
   }
 
+  /**
+   * Makes a folder's entries durable with fsync. Does nothing if the file system does not support
+   * that.
+   */
   async syncFolder(path: string): Promise<void> {
     let fd: number | undefined
     try {
@@ -268,34 +359,47 @@ export class FolderDisk implements SyncDisk {
     }
   }
 
+  /** Returns the free space of the file system in bytes, or infinity if it is unknown. */
   freeBytes(): number {
     const { freeBytes, isKnown } = fileSystemSpaceSync(this.#root)
     return isKnown ? freeBytes : Number.POSITIVE_INFINITY
   }
 
+  /** Reads the layout of the storage that the folder is on. */
   layout(): DiskLayout {
     return readLayoutSync(this.#root)
   }
 
+  /**
+   * Takes a snapshot of the files that are open for writing, and returns a predicate that checks a
+   * path against it. Detects open files only on Linux.
+   */
   openFiles(): (path: string) => boolean {
     const isOpen = openFiles({ forWriting: true })
     return (path) => isOpen(basename(path), this.stat(path)?.inode ?? -1)
   }
 
+  /** Returns the relative paths of all mount points below the folder. */
   mountPoints(): ReadonlySet<string> {
     const prefix = `${fs.realpathSync(this.#root)}/`
     const below = allMountPoints().filter((path) => path.startsWith(prefix))
     return new Set(below.map((path) => path.slice(prefix.length)))
   }
 
+  /**
+   * Returns the reason why this platform forbids a file name, or undefined if the name is allowed.
+   */
   nameProblem(name: string): string | undefined {
     return fileNameProblem(name, this.#platform)
   }
 }
 
-/** Node.js passes on seconds as a double, and cuts it off. Without a little more, half of all times lose a millisecond. */
+/**
+ * Converts milliseconds into a time for `utimes`. Node.js passes seconds as a double and truncates
+ * it, so without a small offset half of all times would lose a millisecond.
+ */
 function timeOf(timeMs: number): number | Date {
-  // Node.js takes a negative number for "now".
+  // Node.js interprets a negative number as the current time.
   return timeMs < 0 || timeMs % 1000 === 0 ? new Date(timeMs) : (timeMs + 0.002) / 1000
 }
 
@@ -313,7 +417,10 @@ async function readAt(fd: number, offset: number, length: number): Promise<Uint8
   return bytes.subarray(0, filled)
 }
 
-/** The next pieces arrive while the earlier ones are written. No write is running when it ends. */
+/**
+ * Writes a stream of pieces to a file, receiving the next pieces while earlier ones are being
+ * written. No write is in flight when it returns or throws.
+ */
 async function writePieces(
   fd: number,
   pieces: Pieces,
@@ -356,7 +463,7 @@ async function writeAll(
     sizeBytes <= SYNCHRONOUS_BYTES
       ? fs.writevSync(fd, pieces, offset)
       : (await writev(fd, pieces, offset)).bytesWritten
-  // A disk that fills up takes a part, and fails only at the next call.
+  // A disk that is filling up accepts a partial write, and only the next call fails.
   if (written === sizeBytes) return
   const rest = { offset: offset + written, sizeBytes: sizeBytes - written }
   await writeAll(fd, [Buffer.concat(pieces).subarray(written)], rest)

@@ -1,30 +1,42 @@
-/** Tells which local folders may have changed. Events are hints: only a scan tells the truth. */
+/**
+ * Reports which local folders may have changed. Events are only hints; a scan determines what has
+ * really changed.
+ */
 import { type FSWatcher, watch } from 'node:fs'
 import { posix } from 'node:path'
 import { localPath } from '../../content/index.js'
 import { STATE_FOLDER } from '../engine/index.js'
 
 /**
- * Linux queues 16,384 events for a process, and Node.js doesn't say when it has dropped further ones. It reads the whole
- * queue in one turn, so this many events in a turn count as an overflow.
+ * Number of events in one event loop turn that is treated as a queue overflow. Linux queues 16,384
+ * events per process, and Node.js does not report when events are dropped, but it does read the
+ * whole queue in one turn.
  */
 const OVERFLOW_EVENTS = 4096
 const watchers = new Set<FolderWatcher>()
 let eventsOfTurn = 0
 
 export interface FolderWatcherInit {
-  /** @param path a folder, relative to the root. Undefined: anything may have changed */
+  /**
+   * Called when the entries of a folder may have changed.
+   * @param path the folder, relative to the root, or undefined if anything may have changed
+   */
   onHint(path: string | undefined): void
 }
 
+/**
+ * Watches a local folder tree for file system events, and reports the folders that need to be
+ * rescanned.
+ */
 export class FolderWatcher {
-  /** Why some changes are not reported. Undefined if all folders are watched. */
+  /** Reason why some changes are not being reported. Undefined if all folders are watched. */
   failure: string | undefined
   readonly #root: string
   readonly #onHint: FolderWatcherInit['onHint']
   /**
-   * These systems watch a whole tree, and Windows can't rename a folder above a watched one. On Linux, the recursive watch
-   * of Node.js 20 and 22 misses edits, so each folder has its own.
+   * Whether a single recursive watch covers the tree. macOS and Windows support this, and Windows
+   * cannot rename a folder above a watched one. On Linux, the recursive watch of Node.js 20 and 22
+   * misses edits, so each folder is watched separately.
    */
   readonly #isRecursive = process.platform === 'darwin' || process.platform === 'win32'
   readonly #watches = new Map<string, { watcher: FSWatcher; below: Set<string> }>()
@@ -34,12 +46,15 @@ export class FolderWatcher {
     this.#onHint = onHint
   }
 
-  /** Whether `add` has watched a folder, or failed to, since the last `clear`. */
+  /** Whether `add` has watched a folder, or has failed to watch one, since the last `clear`. */
   get isWatching(): boolean {
     return this.#watches.size > 0 || this.failure !== undefined
   }
 
-  /** Call it before the folder is listed, and for parents first. Never throws. */
+  /**
+   * Starts watching a folder. Call it before listing the folder, and for parents before their
+   * children. Never throws.
+   */
   add(path: string): void {
     if (this.#watches.has(path) || (this.#isRecursive && path !== '')) return
     watchers.add(this)
@@ -58,13 +73,13 @@ export class FolderWatcher {
       const { code = '' } = error as NodeJS.ErrnoException
       if (code === 'ENOSPC' || code === 'EMFILE')
         this.failure = 'the limit of watched folders is reached (fs.inotify)'
-      // The scan finds out about these too.
+      // The scan runs into these errors too.
       else if (!['ENOENT', 'ENOTDIR', 'EACCES'].includes(code))
         this.failure = `the folder can't be watched (${code})`
     }
   }
 
-  /** Ends all watches. `add` begins new ones. */
+  /** Closes all watches. Use `add` to start new ones. */
   clear(): void {
     for (const { watcher } of this.#watches.values()) watcher.close()
     this.#watches.clear()
@@ -81,12 +96,15 @@ export class FolderWatcher {
     const name = process.platform === 'win32' ? given.replaceAll('\\', '/') : given
     const path = folder === '' ? name : `${folder}/${name}`
     if (path.startsWith(`${STATE_FOLDER}/`)) return
-    // A watch follows its folder, and would report under the old path.
+    // A watch follows its folder when it is renamed, and would report events under the old path.
     if (event === 'rename') this.#remove(path)
     this.#onHint(parentOf(path))
   }
 
-  /** The folders are listed again, which watches those that are still there. */
+  /**
+   * Closes the watches on a folder and its subfolders, and requests a rescan, which watches again
+   * the folders that still exist.
+   */
   #remove(path: string): void {
     const watched = this.#watches.get(path)
     if (watched === undefined) return

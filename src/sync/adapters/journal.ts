@@ -1,6 +1,6 @@
 /**
- * A write-ahead file for a write that is too large for one batch, of which LevelDB needs several copies in memory. See
- * docs/decisions/0137-the-memory-of-a-device.md.
+ * A write-ahead journal for writes that are too large for one LevelDB batch, because LevelDB holds
+ * several copies of a batch in memory. See docs/decisions/0137-the-memory-of-a-device.md.
  */
 import { createHash } from 'node:crypto'
 import { closeSync, fsyncSync, openSync, writeFileSync } from 'node:fs'
@@ -9,12 +9,16 @@ import { DpsError } from '../../base/index.js'
 
 const PAGE_CHARS = 256 * 1024
 
-/** Keys, and their values at the same positions. A key without a value is deleted. */
+/**
+ * A page of records, as parallel arrays of keys and values. A missing value means that the key is
+ * deleted.
+ */
 export type RecordPage = [keys: string[], values: (string | undefined | null)[]]
 
-/** The length and the SHA-256 of each page in the file. */
+/** Length and SHA-256 of each page in the journal file. */
 export type JournalIndex = [sizeBytes: number, hash: string][]
 
+/** Groups records into pages of about `PAGE_CHARS` characters each. */
 export function* pagesOf(
   records: Iterable<[string, string | undefined]>,
 ): Generator<RecordPage, undefined> {
@@ -32,7 +36,11 @@ export function* pagesOf(
   if (page[0].length > 0) yield page
 }
 
-/** Replaces the file. Its bytes are durable afterwards, its name isn't. Synchronous, so that all pages are from one moment. */
+/**
+ * Overwrites the journal file with the given pages and returns their index. The content is fsynced,
+ * but the directory entry is not. The function is synchronous so that all pages reflect the same
+ * moment.
+ */
 export function writeJournal(path: string, ...sources: Iterable<RecordPage>[]): JournalIndex {
   const fd = openSync(path, 'w', 0o600)
   try {
@@ -51,7 +59,11 @@ export function writeJournal(path: string, ...sources: Iterable<RecordPage>[]): 
   }
 }
 
-/** @throws DATA_LOSS if a page is not as the index says; the errors of the system */
+/**
+ * Yields the pages of a journal file, verifying each one against the index. System errors are
+ * passed through.
+ * @throws DATA_LOSS if a page does not match its hash
+ */
 export async function* readJournal(path: string, index: JournalIndex): AsyncGenerator<RecordPage> {
   const file = await open(path)
   try {

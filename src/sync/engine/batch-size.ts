@@ -1,13 +1,22 @@
 import type { MonotonicClock } from '../../base/index.js'
 
-/** A batch should take about this long. A cut then loses little, and other calls don't wait long behind it. */
+/**
+ * Target duration of a batch. At this length, a dropped connection loses little work and other
+ * calls are not delayed for long.
+ */
 const BATCH_MS = 1_000
-/** Only a batch that takes longer than this makes the next ones smaller, because a part of the time is the node's. */
+/**
+ * Duration above which a batch makes the following batches smaller. It exceeds the target because
+ * part of the time is spent in the node.
+ */
 const SLOW_MS = 3_000
 const FIRST_BYTES = 512 * 1024
 const BYTES_MIN = 32 * 1024
 
-/** The most bytes of small files for one call. It follows the speed of the line in one direction. */
+/**
+ * Adapts the maximum size of a batch of small files to the measured speed of the connection in one
+ * direction.
+ */
 export class BatchSize {
   readonly #maxBytes: number
   readonly #clock: MonotonicClock
@@ -18,11 +27,15 @@ export class BatchSize {
     this.#clock = clock
   }
 
+  /** Current maximum size, in bytes, of the files in one batch. */
   get bytes(): number {
     return Math.min(this.#maxBytes, Math.max(BYTES_MIN, this.#bytes))
   }
 
-  /** Runs a call that transfers so many bytes, and learns from its time. */
+  /**
+   * Runs a call that transfers `sizeBytes`, and adjusts the batch size according to how long it
+   * took.
+   */
   async measure<T>(sizeBytes: number, call: () => Promise<T>): Promise<T> {
     const startMs = this.#clock.monotonicMs()
     let hasArrived = false

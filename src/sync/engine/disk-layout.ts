@@ -1,10 +1,12 @@
 /**
- * Notices that the storage below a local folder has lost a part. The marker proves only that one disk is there, but a pool
- * or a network share can consist of several, and stays mounted when one of them drops out. Its files then look deleted.
+ * Detects that the storage under a local folder has lost a disk. The marker only proves that one
+ * disk is present, but a pool or a network share can span several disks and stays mounted when one
+ * of them drops out. The files on that disk then appear to be deleted.
  *
- * A change of the layout alone is never a question. It leads to a full scan, and if files are missing then, `LossGuard`
- * asks about every removal until none is missing any more. Any change may also uncover outdated copies of files, as when
- * a disk returns. The pair treats those like a restore.
+ * A layout change alone never prompts the user. It triggers a full scan, and if files are then
+ * missing, `LossGuard` requires confirmation for every removal until no file is missing any more.
+ * Any layout change may also expose outdated copies of files, for example when a disk comes back.
+ * The pair treats those like a restore from a backup.
  */
 import type { MonotonicClock } from '../../base/index.js'
 import { hasLostPart } from '../../filesystem/index.js'
@@ -12,14 +14,21 @@ import type { SyncDisk } from './ports.js'
 import type { KnownLayout, PairState } from './state.js'
 import { mayBeOutdatedCopy } from './step-back.js'
 
-/** FUSE caches entries for a second by default, so a scan right after a change may still find the files of a lost disk. */
+/**
+ * Delay before the second scan after a layout change. FUSE caches entries for one second by
+ * default, so an immediate scan may still find the files of a lost disk.
+ */
 const RESCAN_AFTER_MS = 2_000
 
+/**
+ * Tracks the storage layout of a pair's local folder, and records in the pair's state when a disk
+ * may have been lost or has come back.
+ */
 export class LayoutWatch {
   readonly #state: PairState
   readonly #disk: Pick<SyncDisk, 'layout'>
   readonly #clock: MonotonicClock
-  /** When the second full scan after a change is due. */
+  /** Monotonic time at which the second full scan after a layout change is due. */
   #rescanAtMs: number | undefined
 
   constructor(state: PairState, disk: Pick<SyncDisk, 'layout'>, clock: MonotonicClock) {
@@ -28,7 +37,10 @@ export class LayoutWatch {
     this.#clock = clock
   }
 
-  /** Reads the layout. Call it before a pass and after each scan. @returns whether all folders must be listed again */
+  /**
+   * Reads the layout and records any change. Call it before a pass and after each scan.
+   * @returns whether all folders must be rescanned
+   */
   needsFullScan(): boolean {
     const { facts, tree } = this.#state
     const now = this.#disk.layout()
@@ -50,7 +62,10 @@ export class LayoutWatch {
     return hasChanged || isDue
   }
 
-  /** Ends the suspicions that no file supports. Call it after a scan that has left no folder for later. */
+  /**
+   * Clears the `isNew` and `isSuspect` flags if no file is outdated or missing, respectively. Call
+   * it after a scan that left no folder pending.
+   */
   noteCompleteScan(): void {
     const { facts, tree } = this.#state
     if (this.#rescanAtMs !== undefined) return
@@ -68,7 +83,10 @@ export class LayoutWatch {
     tree.unsaved.add(tree.root)
   }
 
-  /** Milliseconds until a scan can show the effect of the last change. Undefined if none is needed. */
+  /**
+   * Returns the milliseconds until a scan can reveal the effect of the last layout change, or
+   * undefined if no rescan is needed.
+   */
   rescanInMs(): number | undefined {
     if (this.#rescanAtMs === undefined) return undefined
     return Math.max(0, this.#rescanAtMs - this.#clock.monotonicMs())

@@ -1,4 +1,27 @@
-/** Keeps one local folder and one folder of the cluster equal: looks at both, plans, acts, and saves what it has seen. */
+/**
+ * The sync engine, which keeps one local folder and one folder of the cluster identical.
+ *
+ * A pass is a loop of rounds. Each round scans both sides into the tree, plans the actions that are
+ * possible now, carries them out and saves the tree. The pass ends when a plan has nothing left to
+ * do. The tree stores only observations, never pending work, so the process may be killed at any
+ * moment and the next pass simply plans again.
+ *
+ * The engine must never mistake an accident for a change by the user:
+ *
+ * - It halts if the local marker is missing, if the folder or the database was restored from a
+ *   backup, or if the cluster was rolled back or replaced.
+ * - A missing item counts as removed only after a later scan confirms it, because it may have been
+ *   moved.
+ * - A base is saved only after the local directory entries that it describes are durable. Otherwise
+ *   a power failure would look like a change.
+ * - Mass changes, and uploads of previously ignored files, are held for confirmation while the rest
+ *   of the plan continues.
+ * - Changes to `.dpsignore` are applied before any upload.
+ *
+ * Large files are transferred in the background across rounds (see `Transfers`), and an item that
+ * fails is retried later, so neither blocks other files. All I/O goes through the interfaces in
+ * `ports.ts`, which allows the simulator to replace it.
+ */
 import {
   type AbortOptions,
   type Clock,
@@ -74,14 +97,26 @@ import { findRestoredFiles, prepareMerge } from './step-back.js'
 import { type TransferScope, Transfers } from './transfers.js'
 import { BusyItems, FailedItems, MissingItems } from './waiting.js'
 
-/** A local item counts as removed only after this time, because the other half of a move may come late. */
+/**
+ * How long a local item must be missing before it counts as removed, because the other half of a
+ * move may be seen late.
+ */
 const REMOVAL_WAIT_MS = 2_000
-/** The position is saved this often also without changes, because the cluster forgets old ones. */
+/**
+ * Interval at which the log position is saved even if nothing has changed, because the cluster
+ * forgets old positions.
+ */
 const POSITION_SAVED_MS = 7 * DAY_MS
 const FOLDER_SYNCS_AT_ONCE = 8
-/** A larger file is hashed beside the rounds, like a transfer. */
+/**
+ * Maximum size, in bytes, of a file that is hashed during planning. Larger files are hashed in the
+ * background, like transfers.
+ */
 const QUICKLY_READ_BYTES = 128 * 1024 * 1024
-/** For each item of a plan, its round may run this long before a change ends it. So a long queue is not planned all the time. */
+/**
+ * Time per planned item for which a round runs before a new change may interrupt it. This keeps a
+ * long queue from being replanned constantly.
+ */
 const UNDISTURBED_MS_PER_ITEM = 0.1
 const UNFINISHED_MOVE =
   'it is the unfinished copy of a move: delete it, unless that is still running'
@@ -91,49 +126,62 @@ export interface SyncEngineComponents {
   remote: SyncRemote
   trash: SyncTrash
   clock: Pick<Clock, 'now' | 'monotonicMs'>
-  /** A text that no other call returns, in any process. */
+  /** Returns an id that is unique across all calls and processes. */
   newId(): string
 }
 
 export interface SyncEngineInit extends FolderSelection {
-  /** Also the beginning of the marker in the local folder. */
+  /** Id of the pair, which is also the prefix of the marker in the local folder. */
   pairId: string
-  /** For the names of conflict copies. */
+  /** Name of this device, used in the names of conflict copies. */
   device: string
   direction: 'two-way' | 'upload-only' | 'download-only'
-  /** True: what is removed on one side stays on the other. */
+  /** If true, files that are removed on one side are kept on the other. */
   keepsRemoved: boolean
-  /** False: mass changes are synced like others, and a restore is merged. A pair still asks if a disk may be missing. */
+  /**
+   * Whether to ask the user for confirmation. If false, mass changes are synced like any other
+   * change and a restore is merged, but the pair still asks if a disk may be missing.
+   */
   asks: boolean
 }
 
 export interface PassOptions extends AbortOptions {
-  /** Lists all local folders, not only those of the hints. The first pass always does. */
+  /** Scans all local folders instead of only the hinted ones. The first pass always does this. */
   isFull?: boolean
-  /** Changes nothing, and doesn't wait for missing items to turn up. */
+  /**
+   * Only reports the planned steps. A dry run changes nothing and does not wait for missing items
+   * to reappear.
+   */
   isDryRun?: boolean
   /** The user's latest answer to a halt. */
   answer?: SyncAnswer | undefined
-  /** Called after each change, or in place of it in a dry run. */
+  /** Called after each change or, in a dry run, instead of making the change. */
   onStep?(step: PlannedStep): void
   onProgress?(progress: PassProgress): void
-  /** Called before each round, with what the pair asks while the rest goes on. */
+  /**
+   * Called before each round with the open question, if any, that the pair is waiting on while
+   * other changes continue.
+   */
   onQuestion?(question: Halt | undefined): void
   /**
-   * Resolves when either side may have changed, but after at least `minMs`, and otherwise after `maxMs`. The pass then
-   * looks at both sides again, while large files travel on. Without it, changes wait until a transfer has ended.
+   * Waits until the next rescan is due: when either side may have changed, but no sooner than
+   * `minMs` and no later than `maxMs`. The pass then rescans both sides while large transfers
+   * continue. Without this callback, changes wait until a transfer has finished.
    */
   nextLook?(wait: { minMs: number; maxMs: number; signal: AbortSignal }): Promise<Look>
 }
 
-/** A look at both sides that has all hints until now, as at the beginning of a pass. */
+/**
+ * Options for a rescan of both sides that includes all hints received so far, like the scan at the
+ * start of a pass.
+ */
 export type Look = Pick<PassOptions, 'isFull' | 'answer'>
 
-/** Everything that belongs to one loaded state. */
+/** In-memory data that belongs to one loaded state, and is discarded with it. */
 interface Memory {
   state: PairState
   stale: StaleFolders
-  /** Local folders from which names were taken since the state was saved. */
+  /** Local folders from which entries have been removed since the state was last saved. */
   touched: Set<SyncItem>
   guard: LossGuard
   layout: LayoutWatch
@@ -145,23 +193,29 @@ interface Memory {
 interface Pass extends Memory {
   store: RecordStore
   options: PassOptions
-  /** Undefined if there is none that wasn't carried out yet. */
+  /** The user's answer, if there is one that has not been applied yet. */
   answer: SyncAnswer | undefined
   progress: PassProgress
-  /** Undefined if the next scan only follows up on a round. */
+  /** Options for the next scan. Undefined if that scan only follows up on a round. */
   look: Look | undefined
   transfers: Transfers
-  /** See `LocalActionsComponents`. */
+  /** Large downloads in progress. See `LocalActionsComponents`. */
   downloads: Map<Promise<void>, DiskClaim>
-  /** Files that were found lost in the cluster. Each is repaired only once in a pass. */
+  /** Files that the cluster was found to have lost. Each one is repaired at most once per pass. */
   lost: Set<SyncItem>
-  /** The {@link contentsOf} of files that have only grown at the source of a one-way pair. */
+  /**
+   * The {@link contentsOf} keys of files that have only been appended to at the source of a one-way
+   * pair.
+   */
   grown: Set<string>
-  /** The items that the cluster has refused to move or remove, because of a read-only folder. */
+  /** Items that the cluster refused to move or remove because of a read-only folder. */
   immovable: Set<SyncItem>
-  /** Milliseconds until the first file may be read that the last plan had to leave out. */
+  /**
+   * Milliseconds until the first of the recently modified files that the last plan skipped can be
+   * read.
+   */
   untilQuietMs?: number | undefined
-  /** As in `PlanRules`, if the cluster has answered that it was set back. */
+  /** See `PlanRules.sharedIndex`. Relevant only if the cluster has reported a rollback. */
   sharedIndex?: number
 }
 
@@ -173,6 +227,7 @@ interface IgnoredEntry {
   path: string
 }
 
+/** Synchronizes one local folder with one folder of the cluster, one pass at a time. */
 export class SyncEngine {
   readonly #components: SyncEngineComponents
   readonly #init: SyncEngineInit
@@ -182,7 +237,7 @@ export class SyncEngine {
   readonly #ignoreRules: IgnoreRules
   readonly #batchSizes: Record<Side, BatchSize>
   #memory: Memory | undefined
-  /** Names the `undo` that the next changes belong to. */
+  /** Id that groups the next remote changes into a single `undo` step. */
   #undoId: string
 
   constructor(components: SyncEngineComponents, init: SyncEngineInit) {
@@ -196,15 +251,20 @@ export class SyncEngine {
     this.#undoId = components.newId()
   }
 
-  /** Makes the next pass list this local folder. The path is relative to the folder of the pair, which is ''. */
+  /**
+   * Marks a local folder to be rescanned by the next pass. The path is relative to the pair's
+   * folder, and '' is that folder itself.
+   */
   hint(path: string): void {
     this.#hints.add(path)
   }
 
   /**
-   * Syncs until nothing more is possible now. Passes must not overlap. The process may end at any moment of one.
+   * Syncs until no further progress is possible for now. Passes must not overlap. It is safe to
+   * kill the process at any point during a pass.
    *
-   * @throws if the cluster can't be reached, or the database can't be written. The work up to then is kept
+   * @throws if the cluster is unreachable or the database cannot be written. The work done up to
+   *   that point is kept
    */
   async pass(store: RecordStore, options: PassOptions = {}): Promise<PassReport> {
     const { pairId } = this.#init
@@ -242,7 +302,7 @@ export class SyncEngine {
     } finally {
       await pass.transfers.endAll()
       this.#ignoreRules.endDryRun()
-      // A dry run has changed the tree as if it had acted.
+      // A dry run modifies the tree as if it had acted, so the tree must be reloaded.
       if (isDryRun) this.#memory = undefined
       else await this.#save(pass)
     }
@@ -252,20 +312,25 @@ export class SyncEngine {
   }
 
   /**
-   * Starts again with a folder that lacks the marker.
+   * Erases the pair's state and starts over with a local folder that does not have the expected
+   * marker.
    *
-   * @param patterns the last text of `.dpsignore`, which may have vanished together with the marker
+   * @param patterns the last known text of `.dpsignore`, which may have disappeared together with
+   *   the marker
    */
   async #adoptFolder(store: RecordStore, patterns = ''): Promise<void> {
     this.#local.clearIncoming()
     await this.#ignoreRules.refresh()
     await this.#ignoreRules.saveLostPatterns(patterns, false)
     await PairState.erase(store)
-    // If the former folder comes back, it must not be taken for this one.
+    // Use a new marker, so that the previous folder is not mistaken for this one if it comes back.
     await this.#local.setMarker(`${this.#init.pairId} ${this.#components.newId()}`)
   }
 
-  /** Carries out the answer to a halt. @returns false if there is none */
+  /**
+   * Applies the user's answer to a halt.
+   * @returns false if no answer applies, so the halt remains
+   */
   async #endHalt({ state, store, answer, sharedIndex = 0 }: Pass, halt: Halt): Promise<boolean> {
     const { newId } = this.#components
     const isRestored = halt.cause === 'restored'
@@ -358,7 +423,11 @@ export class SyncEngine {
       await this.#ignoreRules.release(answer.patterns)
   }
 
-  /** Takes out of a plan what the user must confirm first. @returns undefined if the tree has changed meanwhile */
+  /**
+   * Removes the changes that need the user's confirmation from a plan.
+   * @returns the remaining plan and the open question, or undefined if the tree has changed and
+   *   must be replanned
+   */
   async #review(pass: Pass, whole: SyncPlan) {
     const { state, stale, guard, transfers, answer, options } = pass
     const { tree } = state
@@ -391,12 +460,14 @@ export class SyncEngine {
     for (const item of merged) correct(tree, { type: 'forget', item })
     if (merged.length + plan.corrections.length > 0) return undefined
     const { question } = guard
-    // A lost disk is asked about first, because it may be the cause of the exposure.
+    // Ask about a lost disk first, because it may be the reason why ignored files are exposed.
     const asksExposure = exposure && !question?.hasDiskChanged
     return { plan, question: asksExposure ? questionAbout(exposure) : question }
   }
 
-  /** @param plan the last one of a pass */
+  /**
+   * Deletes the partial downloads that are no longer needed. Call it with the final plan of a pass.
+   */
   #dropUnneededParts(tree: SyncTree, { pending }: SyncPlan): void {
     this.#local.dropParts((id) => {
       const item = tree.withId(id)
@@ -410,7 +481,7 @@ export class SyncEngine {
     try {
       await this.#ignoreRules.saveOwnPatterns(before, options.isDryRun === true)
     } catch (error) {
-      // A full or read-only disk must not stop the uploads. The next pass tries again.
+      // A full or read-only disk must not block uploads. The next pass retries.
       if ((error as { code?: string }).code !== undefined) return
       throw error
     }
@@ -433,7 +504,7 @@ export class SyncEngine {
       stale.set(folder, stale.get(folder) ?? false)
     }
     this.#hints.clear()
-    // One listing is no proof: a network drive may have been away for a moment.
+    // A single listing is not proof, because a network drive may have been briefly disconnected.
     for (const item of isFirst ? missing.local.unsure() : []) {
       const folder = formerFolder(tree, item)
       stale.set(folder, stale.get(folder) ?? false)
@@ -450,9 +521,9 @@ export class SyncEngine {
     )
     if (stale.size > 0) {
       await scan.look(stale)
-      // A disk that was unplugged meanwhile looks like one on which everything was removed.
+      // If the disk was unplugged during the scan, everything on it would appear to be removed.
       if ((await this.#local.marker()) !== facts.marker) return { cause: 'marker-missing' }
-      // The scan may have found files that were saved after the patterns that ignore them.
+      // The scan may have found files that were saved after new patterns that ignore them.
       if (await this.#ignoreRules.refresh()) {
         stale.set(tree.root, true)
         return await this.#scanLocal(pass, isFirst)
@@ -466,13 +537,16 @@ export class SyncEngine {
       if (layout.needsFullScan()) stale.set(tree.root, true)
     }
     await this.#notePatterns(pass)
-    // Only the first scan of a look has all hints, or lists everything.
+    // Only the first scan after a wake-up covers all hints or lists everything.
     missing.local.update(tree, isFirst && scan.again.size === 0)
     if (stale.size === 0) layout.noteCompleteScan()
     return undefined
   }
 
-  /** While a disk may be missing, a change of `.dpsignore` is not taken for the user's permission to upload. */
+  /**
+   * Records the current text of `.dpsignore`. While a disk may be missing, a change to that file is
+   * not treated as the user's permission to upload what it used to ignore.
+   */
   async #notePatterns({ state: { tree, facts }, options }: Pass): Promise<void> {
     const [before = '', now] = [facts.patterns, this.#ignoreRules.filter.patterns]
     if (now === before) return
@@ -490,7 +564,7 @@ export class SyncEngine {
   #hasRestoredFiles({ state, answer }: Pass, plan: SyncPlan): boolean {
     const files = findRestoredFiles(state, plan, this.#components.clock.now())
     if (answer?.choice !== 'accept') return files.length > 0
-    // The answer ends with this pass, but the files may have to wait longer.
+    // The answer expires with this pass, but the files may not be synced until a later one.
     for (const item of files) {
       item.earlier = undefined
       state.tree.unsaved.add(item)
@@ -514,10 +588,11 @@ export class SyncEngine {
     const { epoch } = state.facts.seen!
     await scan.look(before)
     if (!scan.isEmpty) {
-      // The listings are then from the same cluster, and not later than the position that is saved with them.
+      // This check ensures that the listings come from the same cluster and are no newer than the
+      // position saved with them.
       const after = await this.#checkRemote(pass, before.id)
       if ('cause' in after) return after
-      // A restore begins a new epoch, and may have taken back what was listed.
+      // A restore starts a new epoch, and may have rolled back what was listed.
       if (state.facts.seen!.epoch !== epoch) return await this.#scanRemote(pass)
       if (await pass.transfers.endBeforeScan((item) => scan.changes(item)))
         return await this.#scanRemote(pass)
@@ -549,7 +624,7 @@ export class SyncEngine {
     return folder
   }
 
-  /** Asks which files the cluster has lost. */
+  /** Asks the cluster which files it has lost, and marks them in the tree. */
   async #findLost(pass: Pass): Promise<void> {
     const { tree } = pass.state
     const files = await this.#components.remote.lost(pass.options)
@@ -560,18 +635,25 @@ export class SyncEngine {
     }
   }
 
-  /** @param id of the remote folder; -1 if the pair has never seen it */
+  /**
+   * Checks whether the pair may create its remote folder.
+   * @param id the remote folder's id, or -1 if the pair has never seen the folder
+   */
   #mayCreateFolder(id: number): boolean {
     return id < 0 && this.#init.direction !== 'download-only'
   }
 
-  /** Plans, after reading the files that the planner asks for. */
+  /**
+   * Computes a plan, hashing or comparing files and replanning for as long as the planner needs
+   * more information.
+   */
   async #plan(pass: Pass): Promise<SyncPlan> {
     const [tried, compared] = [new Set<SyncItem>(), new Set<SyncItem>()]
     for (;;) {
       const plan = this.#correctedPlan(pass)
       if (await pass.transfers.endUnplanned(plan)) continue
-      // A file that is still unread has changed meanwhile, and needs a scan first.
+      // A file that is still unread after one attempt has changed in the meantime, and must be
+      // rescanned first.
       const unread = plan.unread.filter(
         (item) => !tried.has(item) && (pass.options.isDryRun || !isLongRead(item)),
       )
@@ -638,13 +720,17 @@ export class SyncEngine {
   }
 
   async #exposure({ state: { tree }, options }: Pass, plan: SyncPlan) {
-    // The next round then uploads nothing, and the new patterns may ignore the same entries.
+    // In that case the next round uploads nothing, and the new patterns may ignore the same
+    // entries.
     const isEarly = !options.isDryRun && patternChanges(tree, plan).length > 0
     if (isEarly || this.#init.direction === 'download-only') return undefined
     return await this.#ignoreRules.exposure(tree)
   }
 
-  /** The actions of a plan. Removals and replacements wait while files are hashed that may lead to a question. */
+  /**
+   * Returns the actions of a plan that can run now. Removals and replacements are held back while
+   * large files are being hashed whose result could require the user's confirmation.
+   */
   #unquestionable({ guard }: Pass, plan: SyncPlan): SyncAction[] {
     const unread = plan.unread.filter(isLongRead)
     if (unread.length === 0) return plan.actions
@@ -660,19 +746,22 @@ export class SyncEngine {
     progress.totalItems = progress.doneItems + plan.pending.items
     progress.totalBytes = progress.doneBytes + plan.pending.sizeBytes - transfers.doneBytes
     pass.options.onProgress?.(progress)
-    // New patterns come first, so that nothing is uploaded that they ignore.
+    // Apply new patterns first, so that nothing they ignore is uploaded.
     const first = patternChanges(tree, plan)
     const planned = first.length > 0 ? first : this.#unquestionable(pass, plan)
     if (first.length > 0 && (await transfers.endUnplanned({ ...plan, actions: first }))) return
     const actions = await this.#round(pass).verified(planned)
-    // With its base, an evicted file would look removed after a crash, if its folder is selected again.
+    // If an evicted file kept its base, it would appear to be removed after a crash once its folder
+    // is selected again.
     for (const { type, item } of actions)
       if (type === 'evict') correct(tree, { type: 'forget', item })
-    // A question must outlast a crash, also if its first losses no longer count by then.
+    // A question must survive a crash, even if the losses that triggered it no longer count by
+    // then.
     if (actions.some(needsSavedTree) || tree.asked.size > 0) await this.#save(pass)
     await this.#runUntilChange(pass, plan, actions)
     await this.#save(pass)
-    // A failed read may have found damage, and a member tells the others only a few of its losses at a time.
+    // A failed read may have revealed corruption, and a member reports only a few of its losses to
+    // the others at a time.
     if (actions.length < planned.length || actions.some(({ type }) => type === 'repair'))
       await this.#findLost(pass)
   }
@@ -732,7 +821,10 @@ export class SyncEngine {
     return new Round({ ...shared, ...this.#actions(pass), actionsIn, onEnd }, options)
   }
 
-  /** @param scope of the large file, if the actions are for one */
+  /**
+   * Creates the local and remote action executors for a pass.
+   * @param scope the transfer's scope, if the executors are for a single large file
+   */
   #actions(pass: Pass, scope?: TransferScope): BothActions {
     const { state, stale, touched, downloads, progress, options } = pass
     const { tree, facts } = state
@@ -774,10 +866,10 @@ export class SyncEngine {
   }
 
   /**
-   * The pass has gone on during an upload, and the cluster may have been restored meanwhile. The later of two positions
-   * stands for both only if the cluster has had both.
+   * Checks that the cluster was not restored while an upload ran in the background. The later of
+   * two log positions can stand for both only if both are in the cluster's history.
    *
-   * @throws ABORTED otherwise. The upload then counts as one whose answer was lost
+   * @throws ABORTED if they are not. The upload is then treated as if its response had been lost
    */
   async #expectSamePast({ state: { facts }, options }: Pass, { epoch }: ClusterPosition) {
     if (epoch === facts.seen!.epoch) return
@@ -785,7 +877,7 @@ export class SyncEngine {
     if (!isInPast || position.epoch !== epoch) throw changedMeanwhile()
   }
 
-  /** The files that each action removes or replaces. */
+  /** Maps each action of a plan to the files that it removes or replaces. */
   #lossesByAction({ state }: Pass, plan: SyncPlan | undefined): Map<SyncAction, SyncItem[]> {
     const losses = new Map<SyncAction, SyncItem[]>()
     for (const action of plan?.actions ?? []) {
@@ -800,7 +892,10 @@ export class SyncEngine {
     return losses
   }
 
-  /** Lets a dry run use the `.dpsignore` that a real pass would get first. @returns false if the file stays as it is */
+  /**
+   * Makes a dry run use the `.dpsignore` that a real pass would download first.
+   * @returns false if that file would stay unchanged
+   */
   async #pretendPatterns({ state: { tree }, options }: Pass, plan: SyncPlan): Promise<boolean> {
     if (patternChanges(tree, plan).length === 0) return false
     const item = tree.child(tree.root, 'remote', IGNORE_FILE)
@@ -813,7 +908,7 @@ export class SyncEngine {
     return true
   }
 
-  /** Reports the steps of all rounds as if each succeeded. */
+  /** Simulates all rounds of a dry run, and reports each step as if it had succeeded. */
   async #pretend(pass: Pass, first: SyncPlan, question: Halt | undefined): Promise<PassReport> {
     const { tree } = pass.state
     const unread = [...tree.unsettled].filter(({ local }) => local && local.content === undefined)
@@ -831,10 +926,10 @@ export class SyncEngine {
       for (const action of plan.unread.length > 0 ? [] : plan.actions) {
         const { type, item, side } = action
         if ('to' in action && tree.isInside(action.to.parent, item, side)) continue
-        // It went with its folder.
+        // The item was removed together with its folder.
         if (type !== 'create' && !item[side]) continue
         pass.options.onStep?.(stepOf(tree, action))
-        // A new local file needs no hash.
+        // A new local file does not need to be hashed.
         if (type === 'create' && item.local && item.local.content === undefined) setContent(item)
         recordAction(tree, action)
         if (type === 'create' && side === 'remote' && item.folder)
@@ -846,7 +941,10 @@ export class SyncEngine {
     return this.#report(pass, plan, question ?? moved)
   }
 
-  /** Reports the uploads of ignored entries whose folders a dry run has moved away from their patterns. */
+  /**
+   * Reports the ignored entries that would be uploaded because the dry run has moved their folders
+   * out of reach of the ignore patterns.
+   */
   #pretendExposure(
     { state: { tree }, options }: Pass,
     ignored: readonly IgnoredEntry[],
@@ -865,7 +963,11 @@ export class SyncEngine {
     return paths.length > 0 ? questionAbout({ paths, patterns, keeping: patterns }) : undefined
   }
 
-  /** A base is saved only when the local names that it stands for are durable. Otherwise a power cut would look like a change. */
+  /**
+   * Saves the tree after syncing the affected local folders. A base must be saved only once the
+   * directory entries that it describes are durable, because otherwise a power failure would look
+   * like a change.
+   */
   async #save({ state, touched, store }: Pass): Promise<void> {
     const { tree } = state
     if (tree.unsaved.size === 0) return
@@ -911,7 +1013,7 @@ export class SyncEngine {
       path: pathOf(item),
       reason: readableName(reason),
     })
-    // Transfers end in any order.
+    // Sort the failures, because transfers finish in any order.
     const sorted = failures.map(problemOf).sort((a, b) => (a.path < b.path ? -1 : 1))
     const problems = [...sorted, ...plan.obstacles.map(problemOf)]
     const waits = [
@@ -964,22 +1066,24 @@ function leastOf(times: readonly (number | undefined)[]): number | undefined {
 }
 
 /**
- * Whether a crash after the action would make an older tree misread it. For example, the next scan might take a replaced
- * file for a moved one, and overwrite it with this pair's own upload.
+ * Checks whether the tree must be saved before an action, because an older tree would misinterpret
+ * its result after a crash. For example, the next scan could mistake a replaced file for a moved
+ * one and overwrite it with this pair's own upload.
  */
 function needsSavedTree({ type, side }: SyncAction): boolean {
   return type === 'conflict' || type === 'evict' || (type === 'update' && side === 'remote')
 }
 
-/** The actions that give the local `.dpsignore` another text, or take it away. */
+/** Returns the actions that change or remove the local `.dpsignore`. */
 function patternChanges(tree: SyncTree, { actions }: SyncPlan): SyncAction[] {
   const items = SIDES.map((side) => tree.child(tree.root, side, IGNORE_FILE))
   return actions.filter(({ item, side }) => side === 'local' && items.includes(item))
 }
 
 /**
- * Whether the item is a `.dpsignore` that has changed in the cluster. That wins over a local removal. Waiting until the
- * removal is certain would let uploads overtake the patterns.
+ * Checks whether the item is a `.dpsignore` that has changed in the cluster. Such a change wins
+ * over a local removal, and waiting until the removal is confirmed would let uploads run before the
+ * new patterns arrive.
  */
 function bringsPatterns(tree: SyncTree, item: SyncItem): boolean {
   const { base, remote } = item
@@ -1007,7 +1111,10 @@ function ignoredIn(tree: SyncTree): IgnoredEntry[] {
     )
 }
 
-/** Records a move or removal that a read-only folder has prevented. Returns true if the next plan can resolve it. */
+/**
+ * Records a move or removal that was rejected because of a read-only folder. Returns true if the
+ * next plan can resolve it.
+ */
 function noteImmovable(
   { immovable }: Pass,
   action: SyncAction | undefined,
@@ -1020,7 +1127,10 @@ function noteImmovable(
   return true
 }
 
-/** @returns false if this pass knew it already */
+/**
+ * Marks a file as lost in the cluster, so that the next plan repairs it.
+ * @returns false if the file was already marked during this pass
+ */
 function noteLost({ state, lost, failed }: Pass, item: SyncItem): boolean {
   if (lost.has(item)) return false
   lost.add(item)
@@ -1033,7 +1143,7 @@ function contentsOf({ local, remote }: SyncItem): string {
   return `${local!.content} ${remote!.content}`
 }
 
-/** The nearest local folder above the place from which an item is missing. */
+/** Returns the nearest existing local ancestor of the location that a missing item used to have. */
 function formerFolder(tree: SyncTree, item: SyncItem): SyncItem {
   // Bases from different times may form a cycle.
   const above = new Set([item.base?.parent])
@@ -1044,7 +1154,7 @@ function formerFolder(tree: SyncTree, item: SyncItem): SyncItem {
   return tree.root
 }
 
-/** Like `2026-12-26`. */
+/** Returns the date in the local time zone, such as `2026-12-26`. */
 function localDay(nowMs: number): string {
   const offsetMs = new Date(nowMs).getTimezoneOffset() * 60_000
   return new Date(nowMs - offsetMs).toISOString().slice(0, 10)
@@ -1054,7 +1164,10 @@ function merges(answer: SyncAnswer | undefined, cause: Halt['cause']): boolean {
   return answer?.choice === 'merge' && answer.cause === cause
 }
 
-/** Makes the next scans look at the places of a failed action. */
+/**
+ * Marks the local folders involved in an item's action for a rescan, for example after the action
+ * has failed.
+ */
 function markStale(
   { state: { tree }, stale }: Pass,
   item: SyncItem,
@@ -1066,7 +1179,10 @@ function markStale(
   }
 }
 
-/** What the scans could not take in. */
+/**
+ * Returns a problem for each unreadable folder and each skipped entry that the scans have found,
+ * apart from ignored entries.
+ */
 function skippedIn({ state: { tree } }: Pass): SyncProblem[] {
   const problems: SyncProblem[] = []
   for (const item of tree.incomplete) {

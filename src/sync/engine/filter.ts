@@ -1,56 +1,91 @@
-/** Says which paths of a pair are synced. */
+/** Decides which paths of a pair are synced. */
 import { isUnfinishedMove } from '../../base/index.js'
 import { IgnorePatterns, isPattern, tooComplexLines } from '../../parsing/index.js'
 import { IGNORE_FILE, isInterimName, withoutInterimNames } from '../plan/index.js'
 
 export { IGNORE_FILE, isPattern }
 
-/** In the local folder of a pair. It has the marker, unfinished downloads and the local trash. */
+/**
+ * Name of the hidden folder, inside a pair's local folder, that holds the marker, partial downloads
+ * and the local trash.
+ */
 export const STATE_FOLDER = '.dps-sync'
 
-/** Files that file managers and editors leave behind, and that mean nothing on another machine. */
+/**
+ * Matches temporary and metadata files that file managers and editors leave behind, which are
+ * meaningless on another machine.
+ */
 const LITTER = /^(?:\.DS_Store|Thumbs\.db|desktop\.ini|~\$.*|\.~lock\..*#|\..+\.sw[px])$/is
 
+/**
+ * Checks whether a name belongs to a temporary or metadata file of an editor or file manager, such
+ * as `.DS_Store`.
+ */
 export function isLitter(name: string): boolean {
   return LITTER.test(name)
 }
 
-/** What one computer leaves out. Paths are relative to the folder of the pair. */
+/** Selective sync settings of one computer. Paths are relative to the pair's folder. */
 export interface FolderSelection {
-  /** If there are any, other folders are not synced. Files in the folders above them are. */
+  /**
+   * If not empty, only these folders are synced, along with the files directly inside their
+   * ancestors.
+   */
   only: readonly string[]
   except: readonly string[]
-  /** Patterns for this computer alone. @default none */
+  /**
+   * Ignore patterns that apply only to this computer.
+   * @default none
+   */
   ignore?: readonly string[]
 }
 
+/**
+ * Checks whether an ignore pattern is a negation, which includes again what an earlier pattern
+ * ignores.
+ */
 export function isNegation(pattern: string): boolean {
   return pattern.startsWith('!')
 }
 
-/** A pattern for one path. A character with a meaning in patterns becomes a wildcard. */
+/**
+ * Returns an ignore pattern that matches the given path. Characters that are special in patterns
+ * are replaced with the `?` wildcard.
+ */
 export function patternOfPath(path: string): string {
   return `/${path.replace(/[\\*[\]\r\n]|\s$/g, '?')}`
 }
 
-/** Patterns as sync applies them: they never match `.dpsignore` itself, and they see through interim names. */
+/**
+ * Ignore patterns as sync applies them: they never match `.dpsignore` itself, and items with
+ * interim names are matched by their original names.
+ */
 export class PatternList extends IgnorePatterns {
+  /** Parses the text of an ignore file. */
   static parse(text: string): PatternList {
     return new PatternList(text)
   }
 
+  /** Returns the pattern that ignores the path, or undefined if the path is not ignored. */
   override match(path: string, isFolder: boolean): string | undefined {
     return path === IGNORE_FILE ? undefined : super.match(withoutInterimNames(path), isFolder)
   }
 }
 
-/** An item with an interim name is always synced, so that its move can end. Its former name decides for its children. */
+/**
+ * Combines `.dpsignore` with this computer's patterns and folder selection. An item with an interim
+ * name is always synced so that its move can complete, and its children are filtered by its
+ * original name.
+ */
 export class PathFilter {
   /** The text of `.dpsignore`. */
   readonly patterns: string
-  /** The lines of it that have no effect, each with the reason. */
+  /** A message for each line of `.dpsignore` that has no effect. */
   readonly problems: readonly string[]
-  /** Apart, so that no negation in `.dpsignore` ends a pattern of this computer. */
+  /**
+   * The shared and the local patterns. They are separate lists so that a negation in `.dpsignore`
+   * cannot override a pattern of this computer.
+   */
   readonly #lists: PatternList[]
   readonly #selection: FolderSelection
 
@@ -63,17 +98,22 @@ export class PathFilter {
     this.#selection = selection
   }
 
-  /** Whether the move of a folder can change what is excluded in it. */
+  /** Whether moving a folder can change which of its entries are excluded. */
   get dependsOnFolders(): boolean {
     const { only, except } = this.#selection
     const hasPaths = this.#lists.some(({ lines }) => lines.some((line) => /\/./.test(line)))
     return hasPaths || only.length + except.length > 0
   }
 
+  /**
+   * Checks whether a path is left out of sync, either because it is ignored or because it is an
+   * unselected folder.
+   */
   isExcluded(path: string, isFolder: boolean): boolean {
     return this.isIgnored(path, isFolder) || (isFolder && !this.isSelected(path))
   }
 
+  /** Checks whether a path is ignored, either by a pattern or by one of the built-in rules. */
   isIgnored(path: string, isFolder: boolean): boolean {
     const name = path.slice(path.lastIndexOf('/') + 1)
     if (name.toLowerCase() === STATE_FOLDER || (!isFolder && isLitter(name))) return true
@@ -81,6 +121,7 @@ export class PathFilter {
     return !isInterimName(name) && this.#lists.some((list) => list.match(path, isFolder))
   }
 
+  /** Checks whether a folder is synced according to the `only` and `except` lists. */
   isSelected(path: string): boolean {
     if (isInterimName(path.slice(path.lastIndexOf('/') + 1))) return true
     const folder = withoutInterimNames(path)
@@ -93,6 +134,7 @@ export class PathFilter {
   }
 }
 
+/** Checks whether `path` is `folder` itself or lies below it. */
 export function isAtOrBelow(path: string, folder: string): boolean {
   return path === folder || path.startsWith(`${folder}/`)
 }

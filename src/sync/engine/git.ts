@@ -1,6 +1,7 @@
 /**
- * Recognises the removals of `git gc`, `repack`, `prune` and `pack-refs`, which lose nothing. The formats are those of
- * gitrepository-layout(5) and gitformat-pack(5). It never runs git, which would obey the settings in a synced repository.
+ * Recognises the harmless removals made by `git gc`, `repack`, `prune` and `pack-refs`. The formats
+ * are described in gitrepository-layout(5) and gitformat-pack(5). This code never runs git, because
+ * git would obey the configuration in a synced repository.
  */
 import { inflateSync } from 'node:zlib'
 import { isSameContent, otherSide, type Side, type SyncItem, type SyncTree } from '../plan/index.js'
@@ -11,10 +12,15 @@ const LOOSE = /^objects\/([0-9a-f]{2})\/([0-9a-f]{38}|[0-9a-f]{62})$/
 const PACK = /^objects\/pack\/pack-[0-9a-f]+\.(pack|idx|rev|bitmap|mtimes|promisor)$/
 const IDS = /\b(?:[0-9a-f]{64}|[0-9a-f]{40})\b/g
 const INDEX_SIGNATURE = 'ff744f6300000002'
-/** The ids in the index of a pack follow its signature and a fan-out table. */
+/**
+ * Offset of the object ids in a pack index, where they follow the signature and the fan-out table.
+ */
 const INDEX_IDS_OFFSET = 8 + 256 * 4
 const INDEX_BYTES_PER_OBJECT = 28
-/** For all indexes of a repository together, and for each other file. With larger ones, nothing is proven. */
+/**
+ * Read limits, in bytes, for all pack indexes of a repository combined and for each other file.
+ * Larger files are not used as evidence that a removal is harmless.
+ */
 const INDEXES_BYTES_MAX = 128 * 1024 * 1024
 const FILE_BYTES_MAX = 16 * 1024 * 1024
 
@@ -24,10 +30,16 @@ export interface GitComponents {
   samples: FileSamples
 }
 
-/** The removals in a repository that lose nothing. `early`: that is unknown until its new objects have travelled. */
+/**
+ * The harmless removals in a repository, or `early` if they cannot be determined until its new
+ * objects have been synced.
+ */
 type Housekeeping = ReadonlySet<SyncItem> | 'early'
 
-/** The files of the repositories that have lost some, with their paths in them. */
+/**
+ * Groups the removed objects, packs and refs by git repository, and maps each one to its path
+ * within the repository.
+ */
 export function removalsByRepository(tree: SyncTree, losses: readonly SyncItem[], side: Side) {
   const source = otherSide(side)
   const found = new Map<SyncItem, Map<SyncItem, string>>()
@@ -45,7 +57,10 @@ export function removalsByRepository(tree: SyncTree, losses: readonly SyncItem[]
   return found
 }
 
-/** How many files a loss counts for. A pack that no other one replaces counts for each of its objects. */
+/**
+ * Returns how many files a loss counts as. The index of a pack that no other pack replaces counts
+ * once per object, and anything else counts as one.
+ */
 export function weightOf(tree: SyncTree, item: SyncItem, side: Side): number {
   const { parent, name, sizeBytes } = item[side]!
   if (!/^pack-[0-9a-f]{40,}\.idx$/.test(name)) return 1
@@ -55,12 +70,12 @@ export function weightOf(tree: SyncTree, item: SyncItem, side: Side): number {
   return Math.max(1, Math.floor((sizeBytes - INDEX_IDS_OFFSET) / INDEX_BYTES_PER_OBJECT))
 }
 
-/** A repository as it is on the side where files were removed. */
+/** A read-only view of a git repository on the side where files were removed. */
 export class GitRepository {
   readonly #components: GitComponents
   readonly #folder: SyncItem
   readonly #source: Side
-  /** By the name of the pack. */
+  /** Contents of the pack indexes, keyed by pack name. */
   readonly #indexes = new Map<string, Buffer>()
 
   constructor(components: GitComponents, folder: SyncItem, source: Side) {
@@ -69,7 +84,11 @@ export class GitRepository {
     this.#source = source
   }
 
-  /** @param removals see {@link removalsByRepository} @throws like `FileSamples` */
+  /**
+   * Determines which removals are git housekeeping that loses no data.
+   * @param removals see {@link removalsByRepository}
+   * @throws the same errors as `FileSamples`
+   */
   async housekeeping(removals: ReadonlyMap<SyncItem, string>): Promise<Housekeeping> {
     if (this.#hasNewObjects()) return 'early'
     await this.#readIndexes()
@@ -100,7 +119,10 @@ export class GitRepository {
     })
   }
 
-  /** Only of packs that both sides have, and that end with the checksum in their index. */
+  /**
+   * Loads the indexes of the packs that are synced on both sides and end with the checksum recorded
+   * in their index.
+   */
   async #readIndexes(): Promise<void> {
     const { samples } = this.#components
     let leftBytes = INDEXES_BYTES_MAX
@@ -126,7 +148,10 @@ export class GitRepository {
     })
   }
 
-  /** Whether each object is there that the refs need. It follows only loose ones. */
+  /**
+   * Checks that every object reachable from the refs is present. Links are followed only from loose
+   * objects.
+   */
   async #isWhole(packedRefs: string): Promise<boolean> {
     const head = await this.#text('HEAD')
     const branch = /^ref: (\S+)\n$/.exec(head)?.[1]
@@ -135,7 +160,7 @@ export class GitRepository {
     for (const item of this.#filesIn('refs'))
       refs.push((await this.#bytes(item))?.toString('latin1') ?? '')
     if (!refs.every((text) => /^(ref: \S+|[0-9a-f]{40,64})\n$/.test(text))) return false
-    // Each id, and whether its object may name others.
+    // Maps each required id to whether its object can reference other objects.
     const needed = new Map(
       [...refs, packedRefs]
         .join(' ')
@@ -154,7 +179,10 @@ export class GitRepository {
     return true
   }
 
-  /** Whether the packs are those that `git repack` has left, which need no loose object. One from a fetch may need any. */
+  /**
+   * Checks whether the packs are exactly those that `git repack` left, which do not depend on loose
+   * objects. A pack from a fetch may depend on any object.
+   */
   async #isRepacked(): Promise<boolean> {
     const listed = (await this.#text('objects/info/packs')).match(/pack-\w+\.pack/g) ?? []
     return listed.length === this.#indexes.size && listed.every((name) => this.#indexes.has(name))
@@ -191,7 +219,10 @@ function isSynced({ local, remote }: SyncItem): boolean {
   return local !== undefined && remote !== undefined && isSameContent(local, remote)
 }
 
-/** The ids that a loose object names, each with whether that one may name others. Undefined if it is damaged. */
+/**
+ * Returns the ids that a loose object references, each with whether that object can reference
+ * others in turn. Returns undefined if the object is corrupt.
+ */
 function linksOf(stored: Buffer | undefined, idBytes: number): [string, boolean][] | undefined {
   let object: string
   try {

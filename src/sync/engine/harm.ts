@@ -1,12 +1,16 @@
-/** Tells the work of a person from that of ransomware, by the bytes of a file. Pure. */
+/**
+ * Distinguishes a user's edits from ransomware by inspecting the content of a file. Does no I/O.
+ */
 import { isUtf8 } from 'node:buffer'
 
 /**
- * - `edited`: a text that has kept most of its lines
- * - `rewritten`: another text
- * - `opaque`: a large or binary file of the same format as before
- * - `encrypted`: it looks random now, and didn't before
- * - `lost`: removed, emptied, in another format, or unreadable
+ * Classifies what a change has done to a file.
+ *
+ * - `edited`: a text file that has kept most of its lines
+ * - `rewritten`: a text file with mostly different text
+ * - `opaque`: a large or binary file that has kept its format
+ * - `encrypted`: the content now looks random, and did not before
+ * - `lost`: the file was removed, emptied or converted to another format, or is unreadable
  */
 export type Harm = 'edited' | 'rewritten' | 'opaque' | 'encrypted' | 'lost'
 
@@ -14,7 +18,10 @@ const KEPT_SHARE = 2 / 3
 const SIGNATURE_BYTES = 3
 const NOISE_BYTES = 256
 
-/** @param isWhole false if either one is only the beginning of its file */
+/**
+ * Classifies a change by comparing a file's content before and after it.
+ * @param isWhole false if either buffer holds only the beginning of its file
+ */
 export function harmOf(before: Buffer, after: Buffer, isWhole: boolean): Harm {
   if (isNoise(after) && !isNoise(before)) return 'encrypted'
   if (after.length === 0 || (before.length > 0 && formatOf(before) !== formatOf(after)))
@@ -26,11 +33,15 @@ export function harmOf(before: Buffer, after: Buffer, isWhole: boolean): Harm {
   return keepsLines(before, after) ? 'edited' : 'rewritten'
 }
 
+/** Checks whether a change appears to have destroyed the file's content, rather than edited it. */
 export function isDestructive(harm: Harm): boolean {
   return harm === 'encrypted' || harm === 'lost'
 }
 
-/** Whether the bytes begin like ciphertext, also in base64 or hexadecimal digits. */
+/**
+ * Checks whether the data starts with what looks like ciphertext, either raw or encoded as base64
+ * or hexadecimal.
+ */
 export function isNoise(bytes: Buffer): boolean {
   const start = bytes.subarray(0, NOISE_BYTES)
   const format = formatOf(start)
@@ -38,9 +49,12 @@ export function isNoise(bytes: Buffer): boolean {
   return format === 'digits' || (format !== 'text' && new Set(start).size > 0.85 * expectedValues)
 }
 
-/** `text`, `digits`, or the signature of a binary format. */
+/**
+ * Returns the format of the data: `text`, `digits` for base64 or hexadecimal, or the signature of a
+ * binary format.
+ */
 function formatOf(bytes: Buffer): string {
-  // The first and the last character may have been cut.
+  // The first and last UTF-8 characters may be truncated.
   const text = bytes
     .toString('latin1')
     .replace(/^[\x80-\xbf]{1,3}|[\xc0-\xff][\x80-\xbf]{0,2}$/g, '')

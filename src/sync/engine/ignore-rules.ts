@@ -1,10 +1,15 @@
 /**
- * What this computer ignores, and what it ignored until a change came from elsewhere.
+ * Tracks what this computer ignores, and what it used to ignore until a change arrived from
+ * elsewhere.
  *
- * Before sync changes `.dpsignore` or moves a folder, the patterns that would lose their effect are saved as *former*
- * patterns. A new local entry that only they match is *exposed*, and the pair asks before it uploads one. They are kept
- * in the folder, so that they outlast the database of the pair. The patterns of this computer are saved there in
- * advance, because its settings can be lost or come back from a backup. Those that vanish with a disk are saved afterwards.
+ * Before sync changes `.dpsignore` or moves a folder, the patterns that would stop matching are
+ * saved as *former* patterns. A new local entry that matches only former patterns is *exposed*, and
+ * the pair asks for confirmation before uploading it.
+ *
+ * Former patterns are stored in the local folder, so that they survive the loss of the pair's
+ * database. This computer's own patterns are saved there in advance, because its settings can be
+ * lost or restored from a backup. Patterns that disappear together with a disk are saved
+ * afterwards.
  */
 import { type SyncItem, type SyncTree, withoutInterimNames } from '../plan/index.js'
 import {
@@ -18,25 +23,35 @@ import {
 } from './filter.js'
 import type { LocalFolder } from './local-folder.js'
 
-/** Lists of patterns with an empty line between them. A negation has an effect only within its list. */
+/**
+ * Path of the file with the former patterns. It holds lists separated by empty lines, and a
+ * negation applies only within its own list.
+ */
 export const FORMER_FILE = `${STATE_FOLDER}/ignored-before`
 
 export interface Exposure {
   /** All exposed entries. */
   items: SyncItem[]
-  /** The exposed entries, without those inside of others. */
+  /** Paths of the exposed entries, excluding those inside other exposed entries. */
   paths: string[]
-  /** The former patterns that match them. */
+  /** The former patterns that match the exposed entries. */
   patterns: string[]
-  /** Patterns for this computer with which they stay ignored. */
+  /** Patterns to add to this computer's settings to keep the exposed entries ignored. */
   keeping: string[]
 }
 
+/**
+ * Maintains a pair's current path filter and its former patterns, so that ignored files are not
+ * uploaded without the user's consent.
+ */
 export class IgnoreRules {
   filter: PathFilter
   readonly #local: LocalFolder
   readonly #selection: FolderSelection
-  /** For a dry run: the texts that the two files would have. */
+  /**
+   * During a dry run, the text that `.dpsignore` and the former patterns file would have, keyed by
+   * path.
+   */
   readonly #pretended = new Map<string, string>()
 
   constructor(local: LocalFolder, selection: FolderSelection) {
@@ -45,7 +60,11 @@ export class IgnoreRules {
     this.filter = new PathFilter('', selection)
   }
 
-  /** @returns whether `.dpsignore` has changed @throws if it can't be read, or ignored files would be uploaded */
+  /**
+   * Reloads `.dpsignore` and rebuilds the filter if it has changed.
+   * @returns whether the file has changed
+   * @throws if it cannot be read, because ignored files would otherwise be uploaded
+   */
   async refresh(): Promise<boolean> {
     const patterns = await this.#text(IGNORE_FILE)
     if (patterns === this.filter.patterns) return false
@@ -53,17 +72,27 @@ export class IgnoreRules {
     return true
   }
 
-  /** Whether a file is ignored by the patterns that are on the disk now, which may be newer than the last scan. */
+  /**
+   * Checks whether a file is ignored by the patterns currently on disk, which may be newer than the
+   * last scan.
+   */
   async ignoresNow(path: string): Promise<boolean> {
     return (await this.#currentFilter()).isExcluded(path, false)
   }
 
-  /** Call it before sync replaces, moves or removes `.dpsignore`. @param next its new text; '' if that is unknown */
+  /**
+   * Saves the patterns that are about to stop applying as former patterns. Call it before sync
+   * replaces, moves or removes `.dpsignore`.
+   * @param next the file's new text, or '' if it is unknown
+   */
   async beforePatternsChange(next: string): Promise<void> {
     await this.#save(await this.#formerAfter(next))
   }
 
-  /** Call it before sync moves a folder. Its entries may leave the reach of a pattern or an unselected folder. */
+  /**
+   * Saves former patterns for the entries that a folder move would take out of an ignore pattern or
+   * an unselected folder. Call it before sync moves a folder.
+   */
   async beforeMove(from: string, to: string): Promise<void> {
     const { disk } = this.#local
     // The user may have added a pattern since the scan.
@@ -85,7 +114,10 @@ export class IgnoreRules {
     await this.#save([...former.map(({ lines }) => lines), patterns])
   }
 
-  /** Undefined if no entry is exposed. */
+  /**
+   * Finds the local entries that would be uploaded although a former pattern ignores them. Returns
+   * undefined if there are none.
+   */
   async exposure(tree: SyncTree): Promise<Exposure | undefined> {
     const former = await this.#former()
     if (former.length === 0) return undefined
@@ -93,8 +125,9 @@ export class IgnoreRules {
     const [patterns, keeping] = [new Set<string>(), new Set<string>()]
     const isSelected = (folder: SyncItem) =>
       folder === tree.root || this.filter.isSelected(tree.pathOf(folder, 'local'))
-    // A synced entry counts too if it has a new path: it may have been moved to an ignored place and edited there. On a
-    // case-insensitive disk, an ignored `A` can also replace a synced `a`.
+    // A synced entry also counts if it has a new path, because it may have been moved to an ignored
+    // location and edited there. On a case-insensitive disk, an ignored `A` can also replace a
+    // synced `a`.
     const hasNewPath = (item: SyncItem): boolean => {
       if (item === tree.root) return false
       const { parent, name } = item.local!
@@ -108,7 +141,7 @@ export class IgnoreRules {
     const isTop = (item: SyncItem) => !exposed.has(item.local!.parent)
     for (let list of former) {
       const hasNegation = list.lines.some(isNegation)
-      // Several patterns may match one entry, and a list names only the last of them.
+      // Several patterns may match the same entry, but a list reports only the last one.
       for (let matching = new Set<string>(); ; matching = new Set()) {
         for (const { item, path, isFolder } of entries) {
           const pattern = list.match(path, isFolder)
@@ -129,32 +162,39 @@ export class IgnoreRules {
       : { items: [...exposed.keys()], paths, patterns: [...patterns], keeping: [...keeping] }
   }
 
-  /** Drops these former patterns, because the user allows the upload of what they match. */
+  /** Drops the given former patterns, after the user has allowed uploading what they match. */
   async release(patterns: readonly string[]): Promise<void> {
     await this.#save(await this.#formerWithout(patterns))
   }
 
   /**
-   * Saves the patterns of this computer as former ones.
+   * Saves this computer's own patterns as former patterns, in case its settings are lost.
    *
-   * @param before those of the last pass. The user has taken back the ones that are missing now
+   * @param before its patterns in the previous pass. Any that are now missing were removed by the
+   *   user, and are dropped
    */
   async saveOwnPatterns(before: readonly string[], isDryRun: boolean): Promise<void> {
     const lists = [...(await this.#formerWithout(before)), this.#selection.ignore ?? []]
     await this.#save(lists, isDryRun)
   }
 
-  /** Saves the patterns that `.dpsignore` has lost as former ones. @param before its text until then */
+  /**
+   * Saves the patterns that have disappeared from `.dpsignore` as former patterns.
+   * @param before the file's previous text
+   */
   async saveLostPatterns(before: string, isDryRun: boolean): Promise<void> {
     await this.#save(await this.#formerAfter(this.filter.patterns, before), isDryRun)
   }
 
-  /** Goes on as if sync had given `.dpsignore` this text, until {@link endDryRun}. */
+  /**
+   * Behaves as if sync had written this text to `.dpsignore`, until {@link endDryRun} is called.
+   */
   async pretend(next: string): Promise<void> {
     this.#pretended.set(FORMER_FILE, textOf(await this.#formerAfter(next)))
     this.#pretended.set(IGNORE_FILE, next)
   }
 
+  /** Discards the simulated file contents of a dry run. */
   endDryRun(): void {
     this.#pretended.clear()
   }
@@ -192,7 +232,10 @@ export class IgnoreRules {
   }
 }
 
-/** A list that matches at least what `before` ignores and `after` doesn't. */
+/**
+ * Returns a pattern list that matches at least everything that `before` ignores and `after` does
+ * not.
+ */
 function weakenedLines(before: readonly string[], after: readonly string[]): readonly string[] {
   const isExtended = before.every((line, at) => line === after[at])
   if (isExtended && !after.slice(before.length).some(isNegation)) return []
@@ -201,7 +244,7 @@ function weakenedLines(before: readonly string[], after: readonly string[]): rea
   return before.filter((line) => !kept.has(line))
 }
 
-/** Joins the lists without negations, and drops repetitions. */
+/** Serializes the pattern lists, merging those without negations and dropping duplicates. */
 function textOf(lists: readonly (readonly string[])[]): string {
   const plain = new Set(lists.filter((lines) => !lines.some(isNegation)).flat())
   const all = [[...plain], ...lists.filter((lines) => lines.some(isNegation))]

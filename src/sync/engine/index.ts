@@ -1,4 +1,7 @@
-/** Scans both sides of a pair, carries out plans, and saves the tree. It reaches the outside only through `ports.ts`. */
+/**
+ * Scans both sides of a pair, executes plans and saves the tree. All I/O goes through the
+ * interfaces in `ports.ts`.
+ */
 export { type Look, type PassOptions, SyncEngine, type SyncEngineInit } from './engine.js'
 export { isPattern, PathFilter, STATE_FOLDER } from './filter.js'
 export { FORMER_FILE } from './ignore-rules.js'

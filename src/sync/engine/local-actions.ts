@@ -1,4 +1,26 @@
-/** Carries out the actions that change the local folder. Each checks the disk again just before it changes it. */
+/**
+ * Executes the sync actions that change the local folder.
+ *
+ * The user and other programs may change the folder at any time, and there are no locks. Each
+ * action therefore checks that the entry and its parent folder still match the tree immediately
+ * before changing them, using synchronous calls to keep the race window small. On a mismatch the
+ * action fails with ABORTED, and the engine rescans and plans again.
+ *
+ * These rules protect the user's data:
+ *
+ * - A file is rehashed before it is removed or replaced, because its content can change without its
+ *   size or times changing. A file that is known to be open for writing is left alone.
+ * - Removed and replaced files go to the local trash. An eviction deletes a file directly, but only
+ *   after both copies have been verified.
+ * - A download is written to the incoming folder, checked against the remote size and hash, and
+ *   only then renamed into place. A partial download of a large file is kept so that it can be
+ *   resumed.
+ * - A file that replaces another one stays private until it is complete, and then inherits the old
+ *   file's permissions.
+ *
+ * Large downloads reserve their disk space in advance, so that two of them never count on the same
+ * free space, and `RESERVE_BYTES` are left free.
+ */
 import { createHash } from 'node:crypto'
 import {
   type AbortOptions,
@@ -36,15 +58,24 @@ import { isSidecar } from './nas-files.js'
 import type { DiskFile, Pieces, RemoteVersion, SyncRemote, SyncTrash } from './ports.js'
 import type { PairFacts } from './state.js'
 
-/** A download leaves this much free, so that the database of the pair and other programs can still write. */
+/**
+ * Free space, in bytes, that downloads leave on the disk so that the pair's database and other
+ * programs can still write.
+ */
 const RESERVE_BYTES = 16 * 1024 * 1024
-/** The list of open files is used for this long, because making it takes longer than replacing a small file. */
+/**
+ * How long the list of open files is cached, because building it takes longer than replacing a
+ * small file.
+ */
 const OPEN_FILES_MS = 250
 
-/** What a download needs on the disk. */
+/** A download's reservation of disk space. */
 export interface DiskClaim {
   missingBytes(): number
-  /** False while room is being made. It may not fit at all, and must not keep small files away then. */
+  /**
+   * False while space is still being freed for the download. Until then it may turn out not to fit,
+   * so it must not block small files.
+   */
   isGranted: boolean
 }
 
@@ -58,20 +89,27 @@ export interface LocalActionsComponents {
   clock: MonotonicClock
   traits: DiskTraits
   stale: StaleFolders
-  /** Gets the folders from which names were taken. */
+  /** Collects the folders from which entries were removed. */
   touched: Set<SyncItem>
-  /** The large downloads that are running. */
+  /** The large downloads in progress, with their space reservations. */
   downloads: Map<Promise<void>, DiskClaim>
-  /** See `TransferScope`. Undefined unless the actions are for a large file. */
+  /**
+   * Waits until the transfer may change the tree; see `TransferScope`. Set only if the actions are
+   * for a large file.
+   */
   inTurn: (() => Promise<void>) | undefined
   onBytes(bytes: number): void
 }
 
+/** Returns the path, id and version that identify an item's remote entry as it was last seen. */
 export function remoteVersionOf(tree: SyncTree, item: SyncItem): RemoteVersion {
   return { path: tree.pathOf(item, 'remote'), id: item.id, version: item.version }
 }
 
-/** Whether two files that seem to differ may be equal, because the cluster lacks the hash of its file. */
+/**
+ * Checks whether two files that appear to differ could still be equal, because they have the same
+ * size and the cluster does not know the remote file's hash.
+ */
 export function mayBeEqual({ local, remote }: SyncItem): boolean {
   return (
     remote!.content === remote!.cid &&
@@ -80,14 +118,18 @@ export function mayBeEqual({ local, remote }: SyncItem): boolean {
   )
 }
 
-/** Finds the {@link LocalFolder.conflictCopies} that a restart has forgotten, by their names. The newest copy counts. */
+/**
+ * Rebuilds {@link LocalFolder.conflictCopies} after a restart, from the names of the copies. If a
+ * file has several copies, the newest one is used.
+ */
 export function findConflictCopies(tree: SyncTree, local: LocalFolder, device: string): void {
   const pending = [...tree.conflicts].flatMap((copy) => {
     if (copy.local?.kind !== 'file') return []
     const { parent, name, mode } = copy.local
     const item = tree.child(parent, 'remote', originalName(name))
     if (!item || item.local || local.conflictCopies.has(item) || !isCopyBy(device, name)) return []
-    // The copy may be from an earlier file of this name, so it must not add readers.
+    // The copy may come from an earlier file with the same name, so it must not grant read access
+    // to anyone new.
     return (mode & ~item.remote!.mode & 0o044) === 0 ? { item, copy } : []
   })
   for (const { item, copy } of pending.sort((a, b) => a.copy.ctimeMs - b.copy.ctimeMs))
@@ -95,10 +137,11 @@ export function findConflictCopies(tree: SyncTree, local: LocalFolder, device: s
 }
 
 /**
- * Compares the hash of a local file that was just read with the recorded one. Bytes can change under the same stamp: by bit
- * rot, through a memory map, or on FAT. Nobody knows which side is right then, so the item loses its base, and both are kept.
+ * Checks that the freshly computed hash of a local file matches the recorded one. Content can
+ * change without a change of the stamp: through bit rot, through a memory map, or on FAT. It is
+ * then unknown which side is right, so the item's base is dropped and both versions are kept.
  *
- * @throws ABORTED if they differ
+ * @throws ABORTED if the hashes differ
  */
 export async function expectContent(
   { tree, inTurn }: Pick<LocalActionsComponents, 'tree' | 'inTurn'>,
@@ -107,13 +150,16 @@ export async function expectContent(
 ): Promise<void> {
   if (content === item.local!.content) return
   await inTurn?.()
-  // The next plan has the file read again, because these bytes may not be durable.
+  // Make the next plan hash the file again, because the content just read may not be durable.
   tree.set(item, 'local', changed(item.local!, { content: undefined }))
   tree.setBase(item, undefined)
   throw changedMeanwhile()
 }
 
-/** Each method rejects with an error for which `isOutdated` is true if the item isn't as the tree says. */
+/**
+ * Executes actions on the local folder. If an item no longer matches the tree, a method rejects
+ * with an error for which `isOutdated` is true.
+ */
 export class LocalActions {
   readonly #components: LocalActionsComponents
   readonly #options: AbortOptions
@@ -124,6 +170,10 @@ export class LocalActions {
     this.#options = options
   }
 
+  /**
+   * Hashes a local file, which may still be growing, and records the hash and the matching stamp in
+   * the tree.
+   */
   async hash(item: SyncItem): Promise<void> {
     const { tree, local } = this.#components
     const stamp = stampOf(item)
@@ -134,7 +184,10 @@ export class LocalActions {
       local.snapshots.add(item.local!)
   }
 
-  /** If the remote file has the same bytes, it gets the hash of the local one. */
+  /**
+   * Compares a local file with a remote file whose hash is unknown. If they are equal, the local
+   * hash is recorded for the remote entry.
+   */
   async compare(item: SyncItem): Promise<void> {
     const { tree, local, remote } = this.#components
     const [here, there] = [item.local!, item.remote!]
@@ -144,7 +197,7 @@ export class LocalActions {
     if (isEqual) tree.set(item, 'remote', changed(there, { content: here.content }))
   }
 
-  /** Whether the file on the other side begins with all bytes of that on `side`. */
+  /** Checks whether the file on `side` is a strict prefix of the file on the other side. */
   async isPrefix(item: SyncItem, side: Side): Promise<boolean> {
     const { tree, local, remote } = this.#components
     if (item.local!.kind !== 'file' || item.remote!.kind !== 'file') return false
@@ -157,7 +210,10 @@ export class LocalActions {
     return (await beginning) === content
   }
 
-  /** Reads both sides of a file before its eviction. @throws unless each has its recorded bytes; DATA_LOSS for the cluster's */
+  /**
+   * Verifies both copies of a file against their recorded hashes before the local copy is evicted.
+   * @throws ABORTED if the local copy differs, DATA_LOSS if the cluster's copy differs
+   */
   async verify(item: SyncItem): Promise<void> {
     const { tree, remote } = this.#components
     await this.#verifyLocal(item)
@@ -175,10 +231,14 @@ export class LocalActions {
     await expectContent(this.#components, item, content)
   }
 
-  /** @param bytes the content of a small file that is created or updated. Without it, the file is downloaded */
+  /**
+   * Executes one action on the local folder and records the result in the tree.
+   * @param bytes the content of a small file to create or update. If it is omitted, the file is
+   *   downloaded
+   */
   async run(action: SyncAction, bytes?: Uint8Array): Promise<void> {
     const { item } = action
-    // Otherwise no pass could begin any more.
+    // An unreadable `.dpsignore` would prevent every later pass from starting.
     const isPatterns =
       item === this.#components.tree.child(this.#components.tree.root, 'remote', IGNORE_FILE)
     if (isPatterns && ['create', 'update', 'move'].includes(action.type))
@@ -205,7 +265,10 @@ export class LocalActions {
       await ignoreRules.beforeMove(this.#unchangedPath(item), this.#checkedPath(action.to))
   }
 
-  /** Lets the local trash give way to so many bytes and the running downloads. @throws RESOURCE_EXHAUSTED if that is not enough */
+  /**
+   * Frees space in the local trash until `sizeBytes` fit in addition to the running downloads.
+   * @throws RESOURCE_EXHAUSTED if there is still not enough free space
+   */
   async makeRoom(sizeBytes: number): Promise<void> {
     const { local, trash, downloads } = this.#components
     const granted = () => [...downloads.values()].filter(({ isGranted }) => isGranted)
@@ -217,14 +280,14 @@ export class LocalActions {
     })
   }
 
-  /** The path of a name in a folder, after checking that the folder is still there. */
+  /** Returns the path for a name in a folder, after checking that the folder is still in place. */
   #checkedPath({ parent, name }: { parent: SyncItem; name: string }): string {
     const { tree, local } = this.#components
     local.expectFolder(tree.pathOf(parent, 'local'), parent.inode)
     return tree.pathAt(parent, name, 'local')
   }
 
-  /** The path of an item, after checking that it hasn't changed. */
+  /** Returns an item's local path, after checking that the item has not changed. */
   #unchangedPath(item: SyncItem): string {
     const { local } = this.#components
     const path = this.#checkedPath(item.local!)
@@ -233,7 +296,12 @@ export class LocalActions {
     return path
   }
 
-  /** Like `#unchangedPath`, for a file that gives way. @throws {@link STILL_OPEN}, because later writes would be lost */
+  /**
+   * Returns the local path of a file that is about to be replaced or removed, after checking that
+   * it is unchanged and closed.
+   * @throws {@link STILL_OPEN} if a program has it open for writing, because later writes would be
+   *   lost
+   */
   #closedPath(item: SyncItem): string {
     const { local, clock } = this.#components
     if (item.local!.kind !== 'file') return this.#unchangedPath(item)
@@ -253,19 +321,19 @@ export class LocalActions {
     this.#restamp(action.item, path)
     recordAction(tree, action)
     tree.setGaps(action.item, {})
-    // Listing it also begins to watch it.
+    // Listing the folder also starts watching it.
     stale.set(action.item, false)
   }
 
   #move(action: SyncAction & { to: { parent: SyncItem; name: string } }): void {
     const { tree, local, stale, touched } = this.#components
     const { item, to: place } = action
-    // Another move of this plan may have put the target there.
+    // Another move in this plan may have put the destination inside the item.
     if (tree.isInside(place.parent, item, 'local')) return
-    // A database must not find another one under its name, beside its own journal.
+    // An open database must not be swapped for a different one next to its own journal.
     const from = action.type === 'conflict' ? this.#closedPath(item) : this.#unchangedPath(item)
     const to = this.#checkedPath(place)
-    // Only the spelling changes if the name leads to the item itself.
+    // If the new name resolves to the item itself, only its spelling changes.
     if (tree.child(place.parent, 'local', place.name) !== item) local.expect(to, undefined)
     local.disk.rename(from, to)
     touched.add(item.local!.parent)
@@ -293,7 +361,7 @@ export class LocalActions {
   #remove(action: SyncAction): void {
     const { tree, local, touched } = this.#components
     const { item, type } = action
-    // The removal of a child has failed, and was reported.
+    // Removing a child has failed, which was already reported.
     if (item.folder?.local.size) throw changedMeanwhile()
     const path = this.#closedPath(item)
     if (item.folder) {
@@ -309,7 +377,10 @@ export class LocalActions {
     recordAction(tree, action)
   }
 
-  /** Only a file with the bytes of its base gets one: both sides had these. A merge forgets all bases. */
+  /**
+   * Adds a trash receipt if the file matches its base, which proves that both sides had this
+   * content. After a merge there are no bases, and therefore no receipts.
+   */
   #addReceipt({ local, base }: SyncItem, path: string): void {
     const { trash, facts } = this.#components
     if (base?.kind !== 'file' || !isSameContent(local!, base) || !facts.seen) return
@@ -317,7 +388,10 @@ export class LocalActions {
     trash.addReceipt({ path, content: content!, sizeBytes, position: facts.seen })
   }
 
-  /** Waits for other downloads unless all fit together, so that no two count on the same free space. */
+  /**
+   * Reserves disk space and downloads a large file. Waits for other downloads unless they all fit
+   * together, so that no two count on the same free space.
+   */
   async #downloadInTurn(action: SyncAction): Promise<void> {
     const { local, downloads, onBytes } = this.#components
     const { item } = action
@@ -339,7 +413,11 @@ export class LocalActions {
     await download
   }
 
-  /** Goes on with the part at `path`, which stays after a failure unless its bytes are wrong or fill the disk. */
+  /**
+   * Downloads a file, resuming the partial download at `path`, and moves it into place. After a
+   * failure the partial file is kept, unless its content is wrong or a local error occurred, such
+   * as a full disk.
+   */
   async #download(action: SyncAction, path: string, arrival: Arrival): Promise<void> {
     const { local, traits, inTurn } = this.#components
     const { disk } = local
@@ -363,7 +441,7 @@ export class LocalActions {
       disk.unlink(path)
       throw error
     }
-    // While a program has the old file open, the part must stay writable.
+    // While a program has the old file open, the partial download must stay writable for the retry.
     if (action.item.local) this.#closedPath(action.item)
     if (traits.hasModes && (this.#attributesOf(action).mode & 0o200) === 0)
       disk.setAttributes(path, { mode: disk.stat(path)!.mode & ~0o200 })
@@ -403,14 +481,17 @@ export class LocalActions {
 
   #attributesOf(action: SyncAction): { mode: number; mtimeMs: number } {
     const { mode, mtimeMs } = wantedEntry(action)
-    // It may be a secret, and gets the rights of the old file only when it is complete.
+    // The file may be confidential, so it gets the old file's permissions only once it is complete.
     if (this.#replacedBy(action)?.local?.kind === 'file') return { mode: 0o600, mtimeMs }
     // Windows can't replace a file that is read-only.
     const ownMode = this.#components.traits.hasModes ? 0o400 : 0o600
     return { mode: (mode & 0o777) | ownMode, mtimeMs }
   }
 
-  /** Notes the hash if the cluster doesn't know it. @throws DATA_LOSS unless the bytes are those of the remote file */
+  /**
+   * Verifies a download, and records its hash if the cluster does not know it.
+   * @throws DATA_LOSS if the size or hash does not match the remote file
+   */
   #checkArrival({ item }: SyncAction, arrival: Arrival): void {
     const there = item.remote!
     const content = arrival.digest()
@@ -423,7 +504,10 @@ export class LocalActions {
       this.#components.tree.set(item, 'remote', changed(there, { content }))
   }
 
-  /** Gives a complete file or symlink its name. */
+  /**
+   * Renames a complete file or symlink into place, after saving the entry that it replaces in the
+   * trash.
+   */
   #install(action: SyncAction, incoming: string): void {
     const { tree, local } = this.#components
     const { item } = action
@@ -438,7 +522,10 @@ export class LocalActions {
     this.#restamp(item, path, written)
   }
 
-  /** The item whose local file has the name that a download gets, or had it until a conflict. */
+  /**
+   * Returns the item whose local file a download replaces: either the file with that name, or the
+   * conflict copy that it has just become.
+   */
   #replacedBy({ item }: SyncAction): SyncItem | undefined {
     const { tree, local } = this.#components
     const replaced = item.local ? item : local.conflictCopies.get(item)
@@ -463,7 +550,10 @@ export class LocalActions {
     else if (mode !== undefined) disk.setAttributes(incoming, { mode })
   }
 
-  /** Notes the stamp that the action has left. @param before the stamp before a rename, which changes neither size nor time */
+  /**
+   * Records an item's stamp after an action.
+   * @param before the stamp before a rename, which preserves both size and modification time
+   */
   #restamp(item: SyncItem, path: string, before?: Stamp): void {
     const { tree, local, stale } = this.#components
     const stat = local.disk.stat(path)
@@ -473,11 +563,12 @@ export class LocalActions {
       stat &&
       (!before || isSameStamp(stat, { ...before, inode: stat.inode, ctimeMs: stat.ctimeMs }))
     if (!isKept) {
-      // Somebody has just written to it. No file has this stamp, so the next scan looks at it.
+      // Another program has just written to the file. Record an impossible stamp, so that the next
+      // scan rechecks it.
       item.ctimeMs = -1
       stale.set(item.local!.parent, stale.get(item.local!.parent) ?? false)
     } else if (stat.kind === 'file' && local.untilQuietMs(stat, [stat.mtimeMs]) > 0) {
-      // Its time is so recent that a change now may not alter it.
+      // The modification time is so recent that another write might not change it.
       tree.set(item, 'local', changed(item.local!, { content: undefined }))
     }
   }
@@ -506,18 +597,21 @@ class Arrival {
     }
   }
 
-  /** The SHA-256 in base64. Call it once. */
+  /** Returns the SHA-256 in base64. May be called only once. */
   digest(): string {
     return this.#hash.digest('base64')
   }
 }
 
-/** The free space that a further file must leave. */
+/**
+ * Returns the free space, in bytes, that another download must leave for the given claims and the
+ * fixed reserve.
+ */
 function reservedBytes(claims: readonly DiskClaim[]): number {
   return claims.reduce((sum, { missingBytes }) => sum + missingBytes(), RESERVE_BYTES)
 }
 
-/** The local permissions, with the executable bit of `wanted`. */
+/** Returns the local permission bits `own`, with the executable bit taken from `wanted`. */
 function withModeOf(own: number, wanted: number): number {
   return withExecutable(own, (wanted & 0o100) !== 0)
 }

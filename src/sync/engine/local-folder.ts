@@ -1,42 +1,84 @@
-/** Reads and changes the local folder of a pair without losing what a user does meanwhile. */
+/**
+ * Provides safe operations on a pair's local folder, which the user may be changing at the same
+ * time.
+ *
+ * Files are never locked. Instead, a file version is identified by its stamp: inode, size, mtime
+ * and ctime. Reads check the stamp after every piece and fail with ABORTED if it has changed, so
+ * all bytes belong to one version. Timestamps have limited resolution, so a stamp is only trusted
+ * once the file has been unmodified for a short quiet period. A file that keeps growing can still
+ * be synced as a snapshot, which is verified by reading it twice.
+ *
+ * Every hash that the tree records must describe durable content, so files are flushed after they
+ * are hashed. Otherwise a power failure could roll a file back, and the next pass would upload the
+ * old content as an edit.
+ *
+ * This file also defines the layout of the state folder, `.dps-sync`. New files are written to
+ * `incoming` and renamed into place, removed and replaced files go to `trash`, and the marker
+ * identifies the folder. Because the state folder is inside the synced folder, those moves are
+ * normally plain renames, and an unmounted disk shows up as a missing marker.
+ */
 import { createHash } from 'node:crypto'
 import { type AbortOptions, DpsError, toDpsError, type WallClock } from '../../base/index.js'
 import type { InodeNumber, SyncItem } from '../plan/index.js'
 import { STATE_FOLDER } from './filter.js'
 import type { DiskFile, DiskStat, Pieces, SyncDisk } from './ports.js'
 
-/** Has the id of the pair. This path and the next ones are relative to the local folder. */
+/**
+ * Path of the marker file, which contains the pair's id. This and the following paths are relative
+ * to the local folder.
+ */
 export const MARKER = `${STATE_FOLDER}/marker`
 export const REVISION = `${STATE_FOLDER}/revision`
-/** Unfinished downloads. */
+/** Folder for unfinished downloads. */
 export const INCOMING = `${STATE_FOLDER}/incoming`
-/** Local files that sync has removed or replaced, in one folder for each minute. */
+/** Folder for local files that sync has removed or replaced, with one subfolder per minute. */
 export const TRASH = `${STATE_FOLDER}/trash`
-/** Tells for each folder of the trash which of its files the drive has had. */
+/**
+ * Folder of receipts, which record for each trash subfolder which of its files were stored in the
+ * drive.
+ */
 export const RECEIPTS = `${STATE_FOLDER}/receipts`
-/** Files from the trash that may be the last copy of their bytes. They never expire. */
+/**
+ * Folder for files rescued from the trash because they may be the last copy of their content. They
+ * never expire.
+ */
 export const RESCUED = `${STATE_FOLDER}/rescued`
 
-/** In `INCOMING`: the beginning of a large download, by the id and mode of its file. It outlasts a restart. */
+/**
+ * Matches the name of a partial download in `INCOMING`, which consists of the file's id and mode.
+ * Such files survive a restart.
+ */
 const PART_NAME = /^part-(\d+)-\d+$/
 
 const PIECE_BYTES = 1024 * 1024
 const IGNORE_BYTES_MAX = 1024 * 1024
-/** A file is read only when it hasn't changed for this long. So a later change always gives it another time. */
+/**
+ * How long a file must be unmodified before it is read, so that any later change is guaranteed to
+ * get a different timestamp.
+ */
 const QUIET_MS = 250
-/** The same for file systems that round times to seconds. FAT rounds to two. */
+/**
+ * The quiet period for file systems that round times to whole seconds. FAT rounds to two seconds.
+ */
 const COARSE_QUIET_MS = 2_500
 
-/** What a file system does with names and modes. */
+/** Describes how a file system treats names and permission bits. */
 export interface DiskTraits {
   foldsCase: boolean
-  /** It takes the two Unicode forms of a letter (NFC and NFD) for the same. */
+  /** Whether the file system treats the NFC and NFD Unicode forms of a name as equal. */
   foldsUnicode: boolean
   hasModes: boolean
-  /** It refuses the characters that Windows forbids, as FAT and exFAT do on Linux. */
+  /**
+   * Whether the file system rejects the characters that Windows forbids, as FAT and exFAT do on
+   * Linux.
+   */
   refusesSymbols: boolean
 }
 
+/**
+ * Returns a message if a name contains a character that the local file system rejects, or undefined
+ * otherwise.
+ */
 export function symbolProblem(name: string, { refusesSymbols }: DiskTraits): string | undefined {
   const symbol = refusesSymbols ? /[\\:*?"<>|]/.exec(name)?.[0] : undefined
   return symbol && `its file system does not allow the character ${symbol}`
@@ -44,6 +86,7 @@ export function symbolProblem(name: string, { refusesSymbols }: DiskTraits): str
 
 export type Stamp = Pick<DiskStat, 'inode' | 'sizeBytes' | 'mtimeMs' | 'ctimeMs'>
 
+/** Checks whether two stamps have the same inode, size, mtime and ctime. */
 export function isSameStamp(a: Stamp, b: Stamp): boolean {
   return (
     a.inode === b.inode &&
@@ -57,16 +100,22 @@ function doubted(stamp: Stamp): Stamp {
   return { ...stamp, ctimeMs: stamp.ctimeMs - 1 }
 }
 
-/** A state that a file has had: its stamp, and the SHA-256 of its bytes in base64. A power cut can't roll the file back past it. */
+/**
+ * A consistent version of a file, given by its stamp and the base64 SHA-256 of its content. It is
+ * durable, so a power failure cannot roll the file back to an older version.
+ */
 export interface Snapshot {
   stamp: Stamp
   content: string
 }
 
+/**
+ * Returns a function that maps names to equal keys if the file system treats them as the same name.
+ */
 export function localKeyOf({ foldsCase, foldsUnicode }: DiskTraits): (name: string) => string {
   return (name) => {
     const normal = foldsUnicode ? name.normalize('NFC') : name
-    // Letter by letter, because no file system takes "ß" for "SS".
+    // Fold letter by letter, because no file system treats "ß" and "SS" as equal.
     return foldsCase ? normal.replace(/[^\0-@[-\x7f]/gu, foldedLetter) : normal
   }
 }
@@ -76,18 +125,24 @@ function foldedLetter(letter: string): string {
   return (upper.length === letter.length ? upper : letter).toLowerCase()
 }
 
-/** Only such a file is read by sync itself. */
+/**
+ * Checks whether an entry is a regular file of at most 1 MiB, the limit for control files such as
+ * `.dpsignore` that sync itself parses.
+ */
 export function isSmallFile({ kind, sizeBytes }: Pick<DiskStat, 'kind' | 'sizeBytes'>): boolean {
   return kind === 'file' && sizeBytes <= IGNORE_BYTES_MAX
 }
 
-/** @throws FAILED_PRECONDITION */
+/**
+ * Checks that a control file satisfies {@link isSmallFile}.
+ * @throws FAILED_PRECONDITION if it does not
+ */
 export function checkSmallFile(path: string, stat: Pick<DiskStat, 'kind' | 'sizeBytes'>): void {
   if (isSmallFile(stat)) return
   throw new DpsError('FAILED_PRECONDITION', `${path} must be an ordinary file of at most 1 MiB`)
 }
 
-/** The error (ABORTED) for a file that has changed since it was scanned. */
+/** Returns the ABORTED error for a file that has changed since it was scanned. */
 export function changedMeanwhile(): DpsError {
   return new DpsError('ABORTED', 'it keeps changing while it is synced')
 }
@@ -96,23 +151,33 @@ export const STILL_OPEN = new DpsError('FAILED_PRECONDITION', 'a program has it 
 
 const CHANGE_ERRNOS = ['ENOENT', 'ENOTDIR', 'EISDIR', 'EEXIST', 'ENOTEMPTY', 'ELOOP']
 
-/** Whether the error says that the disk or the cluster is not as it was last seen. */
+/**
+ * Checks whether an error means that the local disk or the cluster has changed since it was last
+ * scanned.
+ */
 export function isOutdated(error: unknown): boolean {
   const { code = '' } = error as { code?: string }
   return ['ABORTED', 'ALREADY_EXISTS', 'NOT_FOUND', ...CHANGE_ERRNOS].includes(code)
 }
 
-/** The message without the system call and the path that Node.js adds. */
+/** Returns an error's message without the system call and path that Node.js adds. */
 export function reasonOf(error: unknown): string {
   const text = toDpsError(error).message
   return /^E[A-Z]+: ([^,]+),/.exec(text)?.[1] ?? text
 }
 
+/**
+ * Reads and writes a pair's local folder and its state folder, and detects concurrent changes by
+ * other programs.
+ */
 export class LocalFolder {
   readonly disk: SyncDisk
-  /** The entries of growing files that were hashed, and that the next scan leaves as they are, so that their upload can begin. */
+  /**
+   * Tree entries of growing files that have just been hashed. The next scan leaves them unchanged
+   * so that their upload can start.
+   */
   readonly snapshots = new WeakSet<object>()
-  /** For an item whose local file has just become a conflict copy: that copy. */
+  /** Maps an item whose local file has just been renamed to a conflict copy to that copy. */
   readonly conflictCopies = new WeakMap<SyncItem, SyncItem>()
   readonly #clock: WallClock
   #incoming = 0
@@ -123,22 +188,24 @@ export class LocalFolder {
   }
 
   /**
-   * Identifies the local folder: the text of its marker file, which begins with the id of the pair, and the time when
-   * that file was created. So a copy of the folder, such as an old backup, has another marker if its file system
-   * records that time. Empty without a marker file, for example if the disk is not mounted.
+   * Returns a string that identifies the local folder: the text of its marker file, which starts
+   * with the pair's id, and the file's creation time. A copy of the folder, such as an old backup,
+   * therefore has a different marker if its file system records creation times. Returns '' if there
+   * is no marker file, for example because the disk is not mounted.
    */
   async marker(): Promise<string> {
     const text = await this.text(MARKER)
     return text && `${text} ${Math.floor(this.disk.stat(MARKER)?.birthtimeMs ?? 0)}`
   }
 
+  /** Durably writes the marker file, creating the state folder if necessary. */
   async setMarker(pairId: string): Promise<void> {
     this.clearIncoming()
     await this.setText(MARKER, pairId)
     await this.disk.syncFolder('')
   }
 
-  /** Replaces a small file in the state folder, durably. */
+  /** Atomically and durably replaces a small file in the state folder. */
   async setText(path: string, text: string): Promise<void> {
     const bytes = Buffer.from(text)
     checkSmallFile(path, { kind: 'file', sizeBytes: bytes.length })
@@ -147,7 +214,7 @@ export class LocalFolder {
     await this.disk.syncFolder(STATE_FOLDER)
   }
 
-  /** Reads a small file. Empty if there is none; other errors are thrown. */
+  /** Reads a small text file. Returns '' if it does not exist, and throws on any other error. */
   async text(path: string): Promise<string> {
     const stat = this.disk.stat(path)
     if (stat === undefined) return ''
@@ -160,23 +227,33 @@ export class LocalFolder {
     }
   }
 
-  /** Deletes what a crash has left, except the parts of large downloads. */
+  /**
+   * Deletes the files that a crash has left in the incoming folder, except for resumable partial
+   * downloads.
+   */
   clearIncoming(): void {
     this.#mkdirs(INCOMING)
     for (const name of this.disk.names(INCOMING))
       if (!PART_NAME.test(name)) this.disk.unlink(`${INCOMING}/${name}`)
   }
 
-  /** The path for the download of a large file. Nothing is there, or a file. @param id in the cluster */
+  /**
+   * Returns the path for the partial download of a large file, after making sure that it is either
+   * unused or a regular file.
+   * @param id the file's id in the cluster
+   */
   partPath(id: number, mode: number): string {
     const path = `${INCOMING}/part-${id}-${mode}`
-    // Somebody may have removed the folder.
+    // Someone may have removed the folder.
     if (this.disk.stat(MARKER)) this.#mkdirs(INCOMING)
     if ((this.disk.stat(path)?.kind ?? 'file') !== 'file') this.disk.unlink(path)
     return path
   }
 
-  /** Deletes parts of downloads. What the disk refuses stays until the next call. */
+  /**
+   * Deletes the partial downloads that are no longer needed. File system errors are ignored, and
+   * the next call retries.
+   */
   dropParts(isUnneeded: (id: number) => boolean): void {
     try {
       if (this.disk.stat(INCOMING)?.kind !== 'folder') return
@@ -189,7 +266,10 @@ export class LocalFolder {
     }
   }
 
-  /** Finds out by experiment how the file system treats names and modes. */
+  /**
+   * Detects how the file system treats names and permission bits by experimenting with a temporary
+   * file.
+   */
   async probe(): Promise<DiskTraits> {
     const { disk } = this
     const path = `${INCOMING}/probe-\u00e9`
@@ -207,7 +287,7 @@ export class LocalFolder {
       try {
         disk.rename(path, other)
       } catch (error) {
-        // exfat-fuse answers with ENOENT.
+        // exfat-fuse returns ENOENT.
         if (['EINVAL', 'ENOENT'].includes((error as { code: string }).code)) return true
         throw error
       }
@@ -224,29 +304,40 @@ export class LocalFolder {
     return traits
   }
 
-  /** Milliseconds until a file with these times may be read. A time that is far ahead is from a wrong clock. */
+  /**
+   * Returns the milliseconds until a file with these times has been unmodified for long enough to
+   * be read. A time far in the future is attributed to a wrong clock and ignored.
+   */
   untilQuietMs({ mtimeMs, ctimeMs }: Stamp, times = [mtimeMs, ctimeMs]): number {
     const quietMs = ctimeMs % 1000 === 0 ? COARSE_QUIET_MS : QUIET_MS
     const ages = times.map((timeMs) => this.#clock.now() - timeMs)
     return Math.max(...ages.map((ageMs) => (Math.abs(ageMs) < quietMs ? quietMs - ageMs : 0)))
   }
 
-  /** @throws ABORTED unless the path has this stamp; undefined: unless nothing is there */
+  /**
+   * Checks that the entry at `path` has the given stamp or, if `stamp` is undefined, that nothing
+   * exists there.
+   * @throws ABORTED otherwise
+   */
   expect(path: string, stamp: Stamp | undefined): void {
     const stat = this.disk.stat(path)
     const isAsExpected = stat && stamp ? isSameStamp(stat, stamp) : !stat && !stamp
     if (!isAsExpected) throw changedMeanwhile()
   }
 
-  /** @throws ABORTED unless the path leads to this folder, so that nothing is written through a new symlink */
+  /**
+   * Checks that `path` is still the folder with this inode, so that nothing is written through a
+   * new symlink.
+   * @throws ABORTED otherwise
+   */
   expectFolder(path: string, inode: InodeNumber): void {
     const stat = this.disk.stat(path)
     if (stat?.kind !== 'folder' || stat.inode !== inode) throw changedMeanwhile()
   }
 
   /**
-   * Calls `use` with the open file. Each read fails with ABORTED if the file doesn't have the stamp afterwards, so all
-   * bytes that were read belong to one version of it.
+   * Opens a file and passes it to `use`. The stamp is checked after each read, which fails with
+   * ABORTED on a mismatch, so all bytes read belong to one version of the file.
    */
   async reading<T>(path: string, stamp: Stamp, use: (file: DiskFile) => Promise<T>): Promise<T> {
     const file = this.disk.open(path)
@@ -266,7 +357,10 @@ export class LocalFolder {
     }
   }
 
-  /** The SHA-256 of a file, or of its first `sizeBytes`, in base64. It is only for comparisons: see {@link durableHash}. */
+  /**
+   * Returns the base64 SHA-256 of a file, or of its first `sizeBytes`. Use it only for comparisons;
+   * use {@link durableHash} for a hash that is recorded.
+   */
   hash(
     path: string,
     stamp: Stamp,
@@ -275,20 +369,27 @@ export class LocalFolder {
     return this.reading(path, stamp, (file) => hashOf(piecesOf(file, sizeBytes), signal))
   }
 
-  /** The SHA-256 of a file in base64, for recording it in the tree. See {@link durablePiecesOf}. */
+  /**
+   * Returns the base64 SHA-256 of a file and flushes the file, so that the hash can be recorded in
+   * the tree. See {@link durablePiecesOf}.
+   */
   durableHash(path: string, stamp: Stamp, { signal }: AbortOptions): Promise<string> {
     return this.reading(path, stamp, (file) => hashOf(durablePiecesOf(file), signal))
   }
 
   /**
-   * The stamp under which the bytes that are read from now on may be remembered. If the file is not quiet, another write
-   * may keep its times. Then it is a stamp that the file doesn't have, so that a later scan reads it again.
+   * Returns the stamp to record for content that is about to be read. If the file was modified very
+   * recently, another write might not change its times. In that case the result deliberately does
+   * not match the file, so that a later scan reads it again.
    */
   stampToKeep(stamp: Stamp): Stamp {
     return this.untilQuietMs(stamp) > 0 ? doubted(stamp) : stamp
   }
 
-  /** Whether the path has the file with this stamp, but a longer one, or one that {@link stampToKeep} has doubted. */
+  /**
+   * Checks whether the file at `path` has the stamp's inode and has either grown, or differs only
+   * because {@link stampToKeep} altered the stamp.
+   */
   isGrowing(path: string, stamp: Stamp): boolean {
     const stat = this.disk.stat(path)
     if (stat?.kind !== 'file' || stat.inode !== stamp.inode) return false
@@ -296,10 +397,11 @@ export class LocalFolder {
   }
 
   /**
-   * Hashes a file that may be growing. It reads until it has all bytes, and then reads them again. If they are the same,
-   * the file had exactly these bytes in between.
+   * Hashes a file that may be growing. It reads until it catches up with the end of the file, and
+   * then reads the same range again. If both reads match, the file had exactly this content at some
+   * point between them.
    *
-   * @throws ABORTED if the file changes in another way
+   * @throws ABORTED if the file changes in any other way
    */
   async snapshot(path: string, scanned: Stamp, options: AbortOptions): Promise<Snapshot> {
     try {
@@ -329,7 +431,10 @@ export class LocalFolder {
     }
   }
 
-  /** Calls `use` with the bytes of a snapshot. They end with ABORTED unless the file still begins with them. */
+  /**
+   * Calls `use` with a stream of a snapshot's content. The stream fails at its end with ABORTED if
+   * the file no longer starts with that content.
+   */
   async readingSnapshot<T>(
     path: string,
     snapshot: Snapshot,
@@ -344,8 +449,8 @@ export class LocalFolder {
   }
 
   /**
-   * Writes a new file or symlink under a short name, and calls `use` with its path. Deletes it if it is still there
-   * afterwards.
+   * Writes a new file or symlink under a temporary name in the incoming folder, and calls `use` to
+   * move it into place. The temporary entry is deleted if either step fails.
    */
   async withIncoming(
     source: { target: string } | { pieces: Pieces; mode: number; mtimeMs: number },
@@ -358,13 +463,17 @@ export class LocalFolder {
       use(path)
     } catch (error) {
       if (this.disk.stat(path)) this.disk.unlink(path)
-      // Somebody may have removed the folder. The next attempt needs it.
+      // Someone may have removed the folder, and the next attempt needs it.
       else if (this.disk.stat(MARKER)) this.#mkdirs(INCOMING)
       throw error
     }
   }
 
-  /** Gives a file or symlink a second name in the local trash if possible, and otherwise moves it there. @returns that name */
+  /**
+   * Hard-links a file into the local trash. Symlinks, and files on a disk without hard links, are
+   * moved there instead.
+   * @returns the path in the trash
+   */
   copyToTrash(path: string): string {
     const to = this.#trashPath(path)
     try {
@@ -380,14 +489,17 @@ export class LocalFolder {
     return to
   }
 
-  /** @returns the new path */
+  /** Moves an entry to the local trash and returns its new path. */
   moveToTrash(path: string): string {
     const to = this.#trashPath(path)
     this.disk.rename(path, to)
     return to
   }
 
-  /** Moves a file to the trash, or a folder file by file, because the trash tells by a file's ctime when it has arrived. */
+  /**
+   * Moves a file or a whole folder to the trash. A folder is moved file by file, because the trash
+   * uses each file's ctime as its arrival time.
+   */
   moveAllToTrash(path: string): void {
     if (this.disk.stat(path)?.kind !== 'folder') {
       this.moveToTrash(path)
@@ -397,7 +509,10 @@ export class LocalFolder {
     this.disk.rmdir(path)
   }
 
-  /** A free path like `.dps-sync/trash/2026-12-26T1405Z/notes/plan.txt`. Its folder exists. */
+  /**
+   * Returns an unused path in the trash, such as `.dps-sync/trash/2026-12-26T1405Z/notes/plan.txt`,
+   * and creates its parent folders.
+   */
   #trashPath(path: string): string {
     const minute = `${new Date(this.#clock.now()).toISOString().slice(0, 16).replace(':', '')}Z`
     for (let number = 1; ; number++) {
@@ -406,7 +521,10 @@ export class LocalFolder {
     }
   }
 
-  /** @returns false if a file or symlink in the trash is in the way */
+  /**
+   * Creates a folder and its missing parents.
+   * @returns false if a file or symlink in the trash is in the way
+   */
   #mkdirs(path: string): boolean {
     let at = ''
     for (const name of path.split('/')) {
@@ -432,9 +550,10 @@ export async function* piecesOf(
 }
 
 /**
- * Like {@link piecesOf}, but ends only when the bytes are durable. Every hash that the tree records for a local file must be
- * of durable bytes: otherwise a power cut could roll the file back, and the next pass would upload that as an edit. The flush
- * comes last, so that it also covers a write that has left the file's times unchanged.
+ * Reads a file like {@link piecesOf}, and flushes it before finishing. Every hash that the tree
+ * records for a local file must describe durable content. Otherwise a power failure could roll the
+ * file back, and the next pass would upload that as an edit. The flush comes last so that it also
+ * covers a write that left the file's times unchanged.
  */
 export async function* durablePiecesOf(
   file: DiskFile,
@@ -466,8 +585,8 @@ async function* piecesOfSnapshot(
 }
 
 /**
- * The time in the name of a trash folder, like `2026-12-26T1405Z`, in milliseconds since the epoch. NaN for other
- * names.
+ * Parses the name of a trash folder, such as `2026-12-26T1405Z`, into milliseconds since the epoch.
+ * Returns NaN for any other name.
  */
 export function trashTimeOf(name: string): number {
   const [, hour, minute] = /^(\d{4}-\d\d-\d\dT\d\d)(\d\d)Z(?:-\d+)?$/.exec(name) ?? []

@@ -1,4 +1,24 @@
-/** Finds out what has changed in the local folder, and which of the items there have moved. */
+/**
+ * Scans the local folder for changes, and detects which items have been moved.
+ *
+ * A scan has two phases. `look` lists the stale folders and collects arrivals (entries that are new
+ * at their location) and departures (items that are no longer at theirs). `apply` then moves, adds
+ * and drops items in the tree. In between, the engine checks that the disk is still mounted,
+ * because an unplugged disk looks as if everything had been deleted.
+ *
+ * Arrivals are matched with departures. Inode numbers alone are not enough, because they are reused
+ * and FAT renumbers them on every mount. A folder matches by inode plus creation time or a known
+ * child, and otherwise by location. A file matches by location, by inode plus content, or by
+ * content alone. A missed move only costs a transfer and never loses data.
+ *
+ * The scan is careful not to report false removals. A name counts as missing only if both the
+ * listing and `stat` agree. An unreadable folder keeps its previous children, a folder that changes
+ * while it is listed is queued for another scan, and mount points are never entered. An item that
+ * has become ignored loses its base, so it stays in the cluster.
+ *
+ * Files are not read unless their size matches that of a departed file, so scanning an unchanged
+ * tree needs only listings and `stat` calls.
+ */
 import { type AbortOptions, yieldEvery } from '../../base/index.js'
 import { isText } from '../../content/index.js'
 import {
@@ -24,7 +44,7 @@ import {
 import type { DiskStat } from './ports.js'
 import type { Transfers } from './transfers.js'
 
-/** The folders that must be listed again. True: with all folders below. */
+/** The local folders that must be rescanned, each mapped to whether the rescan is recursive. */
 export type StaleFolders = Map<SyncItem, boolean>
 
 export interface LocalScanComponents {
@@ -38,24 +58,27 @@ export interface LocalScanComponents {
 interface Found {
   name: string
   stat: DiskStat
-  /** As in `SyncEntry`. */
+  /** Content hash or symlink target, as in `SyncEntry`. */
   content: string | undefined
 }
 
 interface Listing {
-  /** Without the unchanged files, which are most. */
+  /**
+   * The entries that need processing. Unchanged files, which are the majority, are in `unchanged`
+   * instead.
+   */
   found: Found[]
   unchanged: SyncItem[]
   skipped: Map<string, string> | undefined
   unreadable: string | undefined
 }
 
-/** An entry that isn't the item that had its place at the last scan. */
+/** An entry that is not the same item as the one at its location in the previous scan. */
 class Arrival implements Found {
   readonly name: string
   readonly stat: DiskStat
   content: string | undefined
-  /** Its folder, which is known or has arrived too. */
+  /** The parent folder, which is either a known item or an arrival itself. */
   readonly above: { item: SyncItem | undefined; path: string }
   listing: Listing | undefined
   item: SyncItem | undefined
@@ -72,23 +95,33 @@ class Arrival implements Found {
   }
 }
 
+/**
+ * Returns the stamp (inode, size, mtime and ctime) that was last recorded for an item's local file.
+ */
 export function stampOf({ inode, diskMtimeMs, ctimeMs, local }: SyncItem): Stamp {
   return { inode, sizeBytes: local?.sizeBytes ?? 0, mtimeMs: diskMtimeMs, ctimeMs }
 }
 
+/**
+ * Records an item's inode and times from a `stat` result. For a folder, the creation time is stored
+ * instead of the modification time.
+ */
 export function setStamp(item: SyncItem, stat: DiskStat): void {
   item.inode = stat.inode
   item.diskMtimeMs = item.folder ? stat.birthtimeMs : stat.mtimeMs
   item.ctimeMs = item.folder ? 0 : stat.ctimeMs
 }
 
-/** The size and time of a snapshot, if that is of a later moment than the scan of its file. The size may be the same. */
+/**
+ * Returns the size and modification time of a snapshot if it is newer than the last scan of its
+ * file, and undefined otherwise. A newer snapshot may have the same size.
+ */
 export function laterThanScan(item: SyncItem, { sizeBytes, mtimeMs }: Stamp) {
   const isLater = sizeBytes !== item.local!.sizeBytes || mtimeMs !== item.diskMtimeMs
   return isLater ? { sizeBytes, mtimeMs: Math.floor(mtimeMs) } : undefined
 }
 
-/** Gives a local file the state of a snapshot. */
+/** Updates an item's local entry and stamp to match a snapshot. */
 export function setSnapshot(tree: SyncTree, item: SyncItem, { stamp, content }: Snapshot): void {
   const later = laterThanScan(item, stamp)
   item.diskMtimeMs = stamp.mtimeMs
@@ -96,23 +129,32 @@ export function setSnapshot(tree: SyncTree, item: SyncItem, { stamp, content }: 
   tree.set(item, 'local', changed(item.local!, { content, ...later }))
 }
 
-/** One scan. `look` changes no places in the tree, so that the caller can check the folder before `apply` does. */
+/**
+ * A single scan of the local folder. `look` does not add, move or remove any items, so the caller
+ * can verify the folder before committing the result with `apply`.
+ */
 export class LocalScan {
-  /** Folders that changed while they were listed. Without any, an item that is missing now was in none of the listed ones. */
+  /**
+   * Folders that changed while they were being listed, and must be rescanned. If this is empty, a
+   * missing item was not in any of the listed folders.
+   */
   readonly again: StaleFolders = new Map()
   readonly #components: LocalScanComponents
   readonly #options: AbortOptions
   readonly #turn = yieldEvery(20)
   readonly #listed = new Set<SyncItem>()
-  /** Parents first. */
+  /** Entries that are new at their location, parents before children. */
   readonly #arrivals: Arrival[] = []
-  /** Items that are no longer at their place, with everything below them. */
+  /** Items that are no longer at their recorded location, including their descendants. */
   readonly #departed = new Set<SyncItem>()
-  /** Departed items that have got an arrival. */
+  /** Departed items that have been matched with an arrival. */
   readonly #matched = new Set<SyncItem>()
-  /** Files that were read so soon after a change that the next one may not change their times. */
+  /**
+   * Files that were read so soon after a modification that another write might not change their
+   * times.
+   */
   readonly #unquiet = new Set<Found>()
-  /** For arrived folders: the former folder of a child that has kept its name and inode. */
+  /** Maps an arrived folder to the previous parent of a child that has kept its name and inode. */
   #withKnownChild: Map<Arrival['above'], SyncItem> | undefined
   #device = 0
   #mountPoints: ReadonlySet<string> = new Set()
@@ -122,6 +164,11 @@ export class LocalScan {
     this.#options = options
   }
 
+  /**
+   * Lists the stale folders and matches new entries with missing items. Call {@link apply} to
+   * commit the result.
+   * @throws ABORTED if the local folder does not exist
+   */
   async look(stale: StaleFolders): Promise<void> {
     const { tree, local } = this.#components
     const root = local.disk.stat('')
@@ -134,7 +181,7 @@ export class LocalScan {
     for (const [folder, isDeep] of stale) {
       if (!tree.has(folder, 'local')) continue
       starts.set(folder, isDeep || starts.get(folder) === true)
-      // If it has moved, its parent shows that.
+      // If the folder has moved, scanning its parent reveals that.
       for (let at = folder; at !== tree.root && !this.#isInPlace(at); ) {
         at = at.local!.parent
         starts.set(at, starts.get(at) === true)
@@ -152,7 +199,7 @@ export class LocalScan {
     await this.#match()
   }
 
-  /** Whether `look` has missed the item at its place. */
+  /** Checks whether `look` found the item missing from its recorded location. */
   hasLeft(item: SyncItem): boolean {
     return this.#departed.has(item)
   }
@@ -171,7 +218,7 @@ export class LocalScan {
     const { tree, filter } = this.#components
     if (this.#listed.has(folder)) return
     this.#listed.add(folder)
-    // No scan has reached the folders below it meanwhile.
+    // While the folder was unreadable, no scan could reach its subfolders.
     isDeep ||= folder.folder!.unreadable !== undefined
     const listing = await this.#list(path, folder.inode, folder)
     if (listing === undefined) {
@@ -206,7 +253,10 @@ export class LocalScan {
     }
   }
 
-  /** The item that had this place at the last scan, if the entry is still that item. */
+  /**
+   * Returns the item that was at this location in the previous scan, if the entry is still the same
+   * item.
+   */
   #itemAt(folder: SyncItem, found: Found): SyncItem | undefined {
     const { tree, traits } = this.#components
     const item = tree.child(folder, 'local', found.name)
@@ -217,7 +267,7 @@ export class LocalScan {
       name === found.name || (traits.foldsUnicode && name.normalize() === found.name.normalize())
     if (!hasName || kind !== found.stat.kind) return undefined
     const { inode } = found.stat
-    // Version 0.2.0 has saved large ids rounded.
+    // Version 0.2.0 saved large inode numbers as rounded values.
     if (typeof inode === 'bigint' && item.inode === Number(inode)) {
       item.inode = inode
       tree.unsaved.add(item)
@@ -229,14 +279,20 @@ export class LocalScan {
     return !item.folder && isSameStamp(stat, stampOf(item)) && !this.#hasOtherMode(item, stat)
   }
 
-  /** A `chmod` within one tick of the clock doesn't change the stamp. */
+  /**
+   * Checks whether a file's executable bit has changed. This is needed because a `chmod` within one
+   * clock tick does not change the stamp.
+   */
   #hasOtherMode({ local }: SyncItem, { kind, mode }: DiskStat): boolean {
     return (
       this.#components.traits.hasModes && kind === 'file' && ((mode ^ local!.mode) & 0o100) !== 0
     )
   }
 
-  /** @param known the nearest folder above it that is in its place */
+  /**
+   * Records a new entry as an arrival, along with everything below it.
+   * @param known the nearest ancestor that is still at its recorded location
+   */
   async #arrive(found: Found, above: Arrival['above'], known: SyncItem): Promise<void> {
     const arrival = new Arrival(found, above)
     if (found.stat.kind === 'folder') {
@@ -251,7 +307,10 @@ export class LocalScan {
     for (const child of drain(arrival.listing.found)) await this.#arrive(child, arrival, known)
   }
 
-  /** Undefined if the folder is no longer at this path. @param known its item, unless it has just arrived */
+  /**
+   * Lists a folder. Returns undefined if the folder is no longer at this path.
+   * @param known the folder's item, unless the folder has just arrived
+   */
   async #list(path: string, inode: InodeNumber, known?: SyncItem): Promise<Listing | undefined> {
     const { local, tree } = this.#components
     await this.#turn()
@@ -287,7 +346,11 @@ export class LocalScan {
     }
   }
 
-  /** A name is missing only if the listing and `stat` agree on that. Network drives and damaged disks fail in one of them. */
+  /**
+   * Yields each name in a folder with its entry or the reason for skipping it. A name counts as
+   * missing only if the listing and `stat` agree, because network drives and failing disks can get
+   * either one wrong.
+   */
   *#entries(path: string, known: SyncItem | undefined): Generator<[string, Found | string]> {
     const { local, tree } = this.#components
     const names = local.disk.names(path)
@@ -308,22 +371,30 @@ export class LocalScan {
         yield [name, inspect(name) ?? "its folder lists it, but the system can't find it"]
   }
 
-  /** One entry may fail alone, for example the place of a network drive that is gone. */
+  /**
+   * Inspects an entry, and turns an error that affects only this entry into a reason for skipping
+   * it. An example is the mount point of an unreachable network drive.
+   */
   #tryInspect(path: string, name: string): Found | string | undefined {
     try {
       return this.#inspect(path, name)
     } catch (error) {
       const { code } = error as { code?: string }
-      // Without the right to search the folder, all of its entries fail.
+      // Without search permission on the folder, all of its entries fail.
       if (code === undefined || code === 'EACCES' || isOutdated(error)) throw error
       return reasonOf(error)
     }
   }
 
-  /** @returns a text if the entry is skipped: the reason, or '' if it is ignored. Undefined if it counts as not there */
+  /**
+   * Inspects one entry of a folder.
+   * @returns the entry; the reason if it is skipped; '' if it is ignored; or undefined if it counts
+   *   as absent
+   */
   #inspect(path: string, name: string): Found | string | undefined {
     const { local, filter } = this.#components
-    // Otherwise its files would look removed whenever it is not mounted. It is not touched, because a mount may hang.
+    // Skip mount points, because their files would appear removed whenever they are unmounted. Do
+    // not even stat them, because a mount may hang.
     if (this.#mountPoints.has(path))
       return filter.isIgnored(path, true)
         ? ''
@@ -341,7 +412,10 @@ export class LocalScan {
     return isText(content) ? { name, stat, content } : 'its target is not UTF-8'
   }
 
-  /** Finds the item of each arrival. A missed move costs time, never data. */
+  /**
+   * Matches each arrival with the missing item that it corresponds to, if any. A missed move costs
+   * time but never loses data.
+   */
   async #match(): Promise<void> {
     const { tree } = this.#components
     if (this.#arrivals.length === 0) return
@@ -372,7 +446,8 @@ export class LocalScan {
       const item = byInode.get(stat.inode)
       return item && content !== undefined && content === contentOf(item) ? item : undefined
     }
-    // A new inode under a known name is an edit, also if the editor has kept the old file under another name.
+    // A new inode under a known name is an edit, even if the editor has kept the old file under
+    // another name.
     for (const each of leaves) {
       const item = atPlace(each)
       if (item && (!movedTo(each) || contentOf(item) === each.content)) this.#give(each, item)
@@ -389,7 +464,10 @@ export class LocalScan {
     for (const each of leaves) if (!each.item) this.#give(each, byContent.get(each.content)?.pop())
   }
 
-  /** Inode numbers are used again, so the time of creation or a child must be the same too. */
+  /**
+   * Checks whether an arrived folder is the item with the same inode. Inode numbers are reused, so
+   * the creation time or a child must match too.
+   */
   #isSameFolder(
     item: SyncItem,
     arrival: Arrival,
@@ -400,10 +478,11 @@ export class LocalScan {
   ): boolean {
     const { birthtimeMs } = arrival.stat
     const inPlace = item.local && byPath.get(this.#components.tree.pathOf(item, 'local'))
-    // Where times are coarse, folders that were created together have the same one.
+    // With coarse timestamps, folders that were created together have the same creation time.
     const isAmbiguous = Number.isInteger(birthtimeMs) && inPlace?.stat.birthtimeMs === birthtimeMs
     if (birthtimeMs !== 0 && birthtimeMs === item.diskMtimeMs && !isAmbiguous) return true
-    // After a new mount of FAT, a folder and its child may have the numbers of others that are still in their places.
+    // After FAT is remounted, a folder and its child may get the inode numbers of others that are
+    // still in place.
     if (inPlace) return false
     this.#withKnownChild ??= new Map(
       this.#arrivals.flatMap(({ above, name, stat }) => {
@@ -414,7 +493,10 @@ export class LocalScan {
     return this.#withKnownChild.get(arrival) === item
   }
 
-  /** Reads the arrived files that may be departed ones. */
+  /**
+   * Hashes the arrived files that have the size of a missing file, and may therefore have been
+   * moved.
+   */
   async #hash(
     leaves: readonly Arrival[],
     candidates: readonly SyncItem[],
@@ -429,7 +511,8 @@ export class LocalScan {
       if (each.content !== undefined || !sizes.has(each.stat.sizeBytes)) continue
       const item = byInode.get(each.stat.inode)
       const known = item?.local
-      // FAT has no ctime, and numbers its inodes anew at each mount. So a file elsewhere may have the same stamp.
+      // FAT has no ctime and renumbers its inodes on every mount, so a file at another location may
+      // have the same stamp.
       const isInPlace = known?.name === each.name && known.parent === each.above.item
       if (isInPlace && known.kind === 'file' && isSameStamp(each.stat, stampOf(item!)))
         each.content = known.content
@@ -453,7 +536,9 @@ export class LocalScan {
     this.#matched.add(item)
   }
 
-  /** Moves, adds and drops the items in the tree. It uses up the arrivals. */
+  /**
+   * Commits the scan by moving, adding and dropping items in the tree. This consumes the arrivals.
+   */
   apply(): void {
     const { tree, filter } = this.#components
     const before = new Map([...this.#matched].map((item) => [item, lastOf(item)]))
@@ -483,11 +568,14 @@ export class LocalScan {
       if (each.listing && !filter.isSelected(each.path)) tree.unselected.add(each.item)
     }
     for (const item of gone) if (!item.local) tree.drop(item, 'local')
-    // What is ignored now was not removed. Without a base, it stays in the cluster.
+    // An item that is now ignored was not removed. Dropping its base keeps it in the cluster.
     for (const item of ignored) if (!item.local) tree.setBase(item, undefined)
   }
 
-  /** FAT has no ctime, and numbers its inodes anew. A missing file may have replaced another one with its size and time. */
+  /**
+   * Forces a rehash of files that have the same size and time as a missing file, on disks like FAT.
+   * Without a ctime or stable inodes, the missing file could have replaced one of them undetected.
+   */
   #doubtLookalikes(gone: readonly SyncItem[]): void {
     const { tree, traits } = this.#components
     if (traits.hasModes) return
@@ -510,11 +598,12 @@ export class LocalScan {
     const { tree, traits } = this.#components
     const { stat } = found
     const kind = stat.kind as SyncEntry['kind']
-    // The disk may have rounded the time. For an item that was missing, `before` is the base, and may be older than the stamp.
+    // The disk may have rounded the time. For an item that was missing, `before` is the base, and
+    // may be older than the stamp.
     const keepsTime =
       before?.kind === 'file' &&
       stat.mtimeMs === item.diskMtimeMs &&
-      // The planner knows a file that a crash has emptied by its unchanged time.
+      // The planner recognises a file that was emptied by a crash from its unchanged time.
       (stat.sizeBytes === 0 ||
         (stat.sizeBytes === before.sizeBytes &&
           (!found.content || !before.content || found.content === before.content)))
@@ -538,7 +627,7 @@ function pathIn(folder: string, name: string): string {
   return folder === '' ? name : `${folder}/${name}`
 }
 
-/** The last that is known of an item that has left its local place. */
+/** Returns the last known entry of an item that has left its local location. */
 function lastOf({ local, base }: SyncItem): SyncEntry {
   return (local ?? base)!
 }

@@ -1,7 +1,24 @@
 /**
- * Decides which removals and replacements wait for a person. See docs/decisions/0153-a-question-holds-only-its-changes.md.
+ * Decides which removals and replacements ("losses") must wait for the user's confirmation. This
+ * protects against an `rm -r` in the wrong folder, ransomware, and a disk that has dropped out of a
+ * pool. See docs/decisions/0153-a-question-holds-only-its-changes.md.
  *
- * A loss that is asked about has a mark in the tree, which is saved. Only an answer or the end of the loss takes it away.
+ * The engine plans twice. The guard reviews the losses of the first plan and marks those that need
+ * confirmation, and the second plan leaves the marked files alone. All other changes therefore keep
+ * syncing while a question is open.
+ *
+ * A review first discounts git housekeeping. It then counts the planned losses together with the
+ * recent ones (see `mass-change.ts`). Only if that count is suspicious does it compare both
+ * versions of the replaced files, to separate ordinary edits from destruction. Files that look
+ * encrypted are counted over a much longer window, to catch slow ransomware. If a local disk may be
+ * missing, every removal from the drive needs confirmation.
+ *
+ * Marks are saved with the tree, so neither time nor a restart dismisses a question. A mark is
+ * cleared only by an answer, or when the loss is no longer planned. An approval covers exactly the
+ * change that was shown, so a file that changes again is reviewed again.
+ *
+ * Decisions made in the web app apply to all computers. They cover only changes that fit the paths
+ * and counts that the user saw, because the computer that asked may be compromised.
  */
 import { type AbortOptions, type Clock, forEachConcurrently } from '../../base/index.js'
 import {
@@ -36,7 +53,7 @@ import type { PairState } from './state.js'
 const READS_AT_ONCE = 8
 const JUDGED_AT_ONCE = 256
 const DECISIONS_MAX = 128
-/** Compressed files look random too. */
+/** File extensions of compressed formats, whose content looks random without being encrypted. */
 const COMPRESSED = /\.(gz|bz2|xz|zst|zip|7z)$/
 
 export interface LossGuardComponents {
@@ -44,52 +61,74 @@ export interface LossGuardComponents {
   remote: Pick<SyncRemote, 'decisions'>
   clock: Pick<Clock, 'now'>
   newId(): string
-  /** False: it only keeps the order of git's changes, and asks about files that may be on a lost disk. */
+  /**
+   * Whether to ask about mass changes. If false, the guard only keeps git's changes in order and
+   * asks about files that may be on a lost disk.
+   */
   asks: boolean
 }
 
-/** What a review needs from its pass. */
+/** The data and callbacks that a review needs from the current pass. */
 export interface ReviewScope {
   samples: FileSamples
   filter: PathFilter
   answer: SyncAnswer | undefined
   options: AbortOptions
-  /** Whether a plan leaves the item out until a later scan, read or attempt. */
+  /** Checks whether plans skip the item until a later scan, read or retry. */
   isUndecided(item: SyncItem): boolean
-  /** The items that are missing on this side, and that the next scans may find again. */
+  /** Returns the items that are missing on this side but may still be found by the next scans. */
   unsure(side: Side): SyncItem[]
-  /** The item is no longer as the last scan has found it. */
+  /** Called when an item has changed since the last scan. */
   onOutdated(item: SyncItem): void
 }
 
 export interface Review {
-  /** They must stay as they are on both sides. */
+  /** Items that must be left unchanged on both sides. */
   held: Set<SyncItem>
-  /** The person wants to keep both sides of these, so they must lose their bases. They are held too. */
+  /**
+   * Items for which the user wants to keep both sides, so their bases must be dropped. They are
+   * also in `held`.
+   */
   merged: SyncItem[]
 }
 
-/** What is known about the loss of a file while it has these two entries. */
+/**
+ * Cached analysis of a file's loss, which is valid while the file has these local and remote
+ * entries.
+ */
 interface Findings extends Record<Side, SyncEntry | undefined> {
   harm?: Harm
-  /** Whether the local file, or the one that has taken its place, looks random. */
+  /** Whether the local file, or the file that has replaced it, looks like random data. */
   isNoise?: boolean
 }
 
+/**
+ * Reviews the removals and replacements in each plan, and holds back those that need the user's
+ * confirmation.
+ */
 export class LossGuard {
   readonly #components: LossGuardComponents
   readonly #decisions = new Map<string, DecidedChanges>()
   readonly #findings = new WeakMap<SyncItem, Findings>()
-  /** For each repository, until something changes in it. */
+  /**
+   * Cached harmless removals of each git repository, valid until something in the repository
+   * changes.
+   */
   readonly #housekeeping = new WeakMap<SyncItem, { stamp: string; items: ReadonlySet<SyncItem> }>()
-  /** The losses that count once they are carried out. A transfer may outlast its review. */
+  /**
+   * Losses that count towards a mass change once they are carried out. They are kept here because a
+   * transfer may outlive its review.
+   */
   readonly #counted = new WeakMap<SyncItem, RecentLoss>()
 
   constructor(components: LossGuardComponents) {
     this.#components = components
   }
 
-  /** If both sides have one, that of the other side comes when this one is answered. */
+  /**
+   * The open question about a mass change, if any. If both sides have one, the second appears after
+   * the first is answered.
+   */
   get question(): MassChange | undefined {
     const { tree, facts } = this.#components.state
     for (const side of SIDES) {
@@ -101,7 +140,11 @@ export class LossGuard {
     return undefined
   }
 
-  /** @param plan one that holds nothing back @throws if the cluster can't be reached */
+  /**
+   * Determines which items of a plan must be held back, and applies the user's answers.
+   * @param plan a complete plan, with nothing held back yet
+   * @throws if the cluster is unreachable
+   */
   async review(plan: SyncPlan, scope: ReviewScope): Promise<Review> {
     const { state, clock } = this.#components
     const { tree, facts } = state
@@ -122,7 +165,10 @@ export class LossGuard {
     return review
   }
 
-  /** Whether these files, which are still being hashed, may turn the losses of a plan into a mass change. */
+  /**
+   * Checks whether the `unread` files, which are still being hashed, could turn a plan's losses
+   * into a mass change.
+   */
   mayAsk(plan: SyncPlan, unread: readonly SyncItem[]): boolean {
     return SIDES.some((side) => {
       const losses = plan.losses[side].filter((item) => this.#counted.has(item))
@@ -132,7 +178,7 @@ export class LossGuard {
     })
   }
 
-  /** Counts a loss that sync has carried out. */
+  /** Records a loss that sync has carried out, so that it counts towards a mass change. */
   noteLoss(item: SyncItem): void {
     const { state, clock } = this.#components
     const loss = this.#counted.get(item)
@@ -141,7 +187,10 @@ export class LossGuard {
     state.facts.recentLosses.push(loss)
   }
 
-  /** Whether removals on this side may come from a local disk that has dropped out. See `LayoutWatch`. */
+  /**
+   * Checks whether removals on this side may be caused by a local disk that has dropped out. See
+   * `LayoutWatch`.
+   */
   #mayLackDisk(side: Side): boolean {
     return side === 'remote' && this.#components.state.facts.layout?.isSuspect === true
   }
@@ -193,7 +242,8 @@ export class LossGuard {
     this.#allowDecided(unmarked(), side)
     if (isSuspect) {
       const outdated = await this.#judge(unmarked(), side, scope)
-      // Without them, the count would be too low.
+      // Hold everything until the outdated files are rescanned, because the count would be too low
+      // without them.
       const waiting = outdated.length > 0 && before.length === 0 ? unmarked() : outdated
       for (const item of waiting) review.held.add(item)
       this.#ask(
@@ -218,7 +268,10 @@ export class LossGuard {
     }
   }
 
-  /** The losses that wait a moment, because removals that aren't certain yet may make them part of a mass change. */
+  /**
+   * Returns the losses that must wait briefly, because removals that are not confirmed yet could
+   * make them part of a mass change.
+   */
   #tooEarly(losses: SyncItem[], side: Side, scope: ReviewScope): SyncItem[] {
     const { tree } = this.#components.state
     const unsure = scope
@@ -230,7 +283,7 @@ export class LossGuard {
     return this.#isMass(counts, side) ? losses.filter((item) => item !== patterns) : []
   }
 
-  /** Marks the losses that begin a question, or belong to the open one. */
+  /** Marks the losses that start a new question or belong to the open one. */
   #ask(losses: readonly SyncItem[], side: Side): void {
     const { state, newId } = this.#components
     const { tree, facts } = state
@@ -240,7 +293,8 @@ export class LossGuard {
         items.map((item) => this.#countOf(item, side, harmTo(item))),
         side,
       )
-    // New patterns come before all uploads, so they can't wait unless they are destroyed.
+    // New patterns must be applied before any upload, so `.dpsignore` is held back only if it was
+    // destroyed.
     const patterns = side === 'local' ? tree.child(tree.root, side, IGNORE_FILE) : undefined
     const isHarmless = (item: SyncItem) =>
       harmTo(item) === 'edited' || (item === patterns && !isDestructive(harmTo(item)))
@@ -255,9 +309,10 @@ export class LossGuard {
       open.length > 0 ||
       isMass(destroyed) ||
       (destroyed.some(isEncrypted) && this.#isSlowEncryption(losses, side))
-    // A person's saves go on beside a question, unless they are a mass change themselves.
+    // The user's own edits keep syncing while a question is open, unless they are a mass change
+    // themselves.
     const asksSaved = open.some(({ isSaved }) => isSaved) || isMass(asksDestroyed ? saved : counted)
-    // Beside ransomware, only those go on whose bytes prove it.
+    // If ransomware is suspected, only files whose content proves that they are edits keep syncing.
     const asksOpaque =
       open.some(({ change }) => change !== '') ||
       destroyed.some((item) => item.local && item.remote)
@@ -278,7 +333,10 @@ export class LossGuard {
     }
   }
 
-  /** Carries out the answers to this pair's own question, and the decisions of others to merge. */
+  /**
+   * Applies the answers to this pair's own question, and the decisions that were made for other
+   * computers.
+   */
   #applyAnswers(side: Side, scope: ReviewScope, { merged }: Review): void {
     const { tree, facts } = this.#components.state
     const { answer } = scope
@@ -300,7 +358,8 @@ export class LossGuard {
     }
     if (!isAnswered) return
     this.#forgetRecent(side)
-    // What was removed while the pair asked is not in the answer, even if the removal isn't certain yet.
+    // The answer does not cover files that were removed while the question was open, even if their
+    // removal is not confirmed yet.
     for (const item of tree.unsettled) {
       const isMissing = item.base && !item.folder && item[side] && !item[otherSide(side)]
       if (isMissing && !tree.asked.has(item) && scope.isUndecided(item))
@@ -308,7 +367,10 @@ export class LossGuard {
     }
   }
 
-  /** Lets changes from the drive pass that a person has allowed for all computers. */
+  /**
+   * Allows the incoming changes from the drive that the user has already approved for all
+   * computers.
+   */
   #allowDecided(losses: readonly SyncItem[], side: Side): void {
     const { tree } = this.#components.state
     const decisions = [...this.#decisions.values()].filter(({ choice }) => choice === 'apply')
@@ -320,15 +382,21 @@ export class LossGuard {
       tree.setAsked(item, loss)
       isAny = true
     }
-    // The first ones may have passed before this pair knew of the decision.
+    // Some of these changes may have been synced and counted before this pair learned of the
+    // decision.
     if (isAny) this.#forgetRecent(side)
   }
 
-  /** @param question the id of the open question with this loss. A decision with that id needs no fingerprint of it */
+  /**
+   * Checks whether a decision covers a loss. For an approval, the loss is also counted against the
+   * numbers that the user saw.
+   * @param question id of the open question that includes this loss. A decision with the same id
+   *   needs no matching fingerprint
+   */
   #covers(decision: DecidedChanges, item: SyncItem, loss: AskedLoss, question?: string): boolean {
     const { tree, facts } = this.#components.state
     if (decision.id !== question && !decision.names(item, loss)) return false
-    // A merge loses nothing, and must be possible again if this review is cut short.
+    // A merge loses nothing, and must be repeatable if this review is interrupted.
     if (decision.choice === 'merge') return decision.shows(tree, item, loss, [])
     const used = facts.decided?.find(([id]) => id === decision.id)
     const counts = used?.[1] ?? []
@@ -345,7 +413,11 @@ export class LossGuard {
     for (const id of [...decisions.keys()].slice(0, -DECISIONS_MAX)) decisions.delete(id)
   }
 
-  /** Reads both sides of replaced files, until enough of them are destroyed. @returns those that need another scan */
+  /**
+   * Classifies replaced files by comparing both versions, and stops once enough destroyed files
+   * have been found.
+   * @returns the files that have changed and must be rescanned
+   */
   async #judge(losses: readonly SyncItem[], side: Side, { samples, onOutdated }: ReviewScope) {
     const outdated: SyncItem[] = []
     const replaced = losses.filter(
@@ -383,10 +455,13 @@ export class LossGuard {
     return findings
   }
 
-  /** Notes which local files look random now, in their places or as newer files with other extensions. */
+  /**
+   * Records which local files now look like random data, either under their own name or as a newer
+   * file with a different extension.
+   */
   async #findNoise(losses: readonly SyncItem[], { samples }: ReviewScope): Promise<void> {
     const { tree } = this.#components.state
-    // Otherwise the plain count decides.
+    // With so few files, the plain count decides.
     if (tree.files <= MASS_FILES_MIN) return
     const stemOf = (name: string) => name.slice(0, `${name}.`.indexOf('.', 1))
     const newest = new Map<SyncItem, Map<string, SyncItem>>()
@@ -399,7 +474,8 @@ export class LossGuard {
       const found = newest.get(parent)!.get(stemOf(name))
       return found && found.key > key && !COMPRESSED.test(found.local!.name) ? found : undefined
     }
-    // Among more, the count decides too, and these only show the person what has happened.
+    // Beyond this many losses the count decides anyway, so the sample only shows the user what has
+    // happened.
     for (const item of losses.slice(0, MASS_FILES)) {
       const findings = this.#findingsOf(item)
       if (findings.isNoise !== undefined) continue
@@ -426,7 +502,10 @@ export class LossGuard {
     )
   }
 
-  /** A time that didn't advance, or lies ahead, tells nothing: ransomware sets it back. */
+  /**
+   * Describes how a loss counts towards a mass change. A modification time that did not advance or
+   * lies in the future is ignored, because ransomware resets timestamps.
+   */
   #countOf(item: SyncItem, side: Side, harm = this.#findingsOf(item).harm): CountedLoss {
     const { state, clock } = this.#components
     const mtimeMs = item[otherSide(side)]?.mtimeMs ?? 0

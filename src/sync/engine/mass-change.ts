@@ -1,17 +1,26 @@
-/** Counts removed and replaced files, to notice `rm -r` in the wrong folder and ransomware. Pure. */
+/**
+ * Counts removed and replaced files to detect ransomware, or an `rm -r` in the wrong folder. Does
+ * no I/O.
+ */
 import { DAY_MS, MINUTE_MS } from '../../base/index.js'
 import type { Side } from '../plan/index.js'
 
-/** More files than this are always a mass change. */
+/** Number of removed or replaced files above which a change always counts as a mass change. */
 export const MASS_FILES = 1000
-/** More files than this are one if they are also more than a quarter of all. */
+/**
+ * Number of removed or replaced files above which a change counts as a mass change if it also
+ * affects more than a quarter of all files.
+ */
 export const MASS_FILES_MIN = 20
 export const WINDOW_MS = 10 * MINUTE_MS
-/** Files that look encrypted count for this long. */
+/** How long files that look encrypted keep counting towards a mass change. */
 const NOISE_WINDOW_MS = 30 * DAY_MS
 const REMEMBERED_MAX = 4 * MASS_FILES
 
-/** A loss that sync has carried out at `atMs`. `editedAtMs`: see {@link CountedLoss}. */
+/**
+ * A removal or replacement that sync carried out at `atMs`. See {@link CountedLoss} for
+ * `editedAtMs`.
+ */
 export type RecentLoss = [
   side: Side,
   key: number,
@@ -23,27 +32,31 @@ export type RecentLoss = [
 
 export interface CountedLoss {
   key: number
-  /** The number of files that it stands for. */
+  /** Number of files that this loss counts as. */
   weight: number
-  /** When a person may have made this change. Undefined: it counts together with all others, whenever it was made. */
+  /**
+   * Time at which the user may have made this edit. If undefined, the loss counts together with all
+   * others, regardless of when it happened.
+   */
   editedAtMs: number | undefined
 }
 
-/** Drops the losses that no longer count. */
+/** Returns the losses that are still recent enough to count, with at most one per file and side. */
 export function stillRecent(losses: readonly RecentLoss[], nowMs: number): RecentLoss[] {
   const recent = losses.filter(
     ([, , atMs, , , isNoise]) => Math.abs(nowMs - atMs) < (isNoise ? NOISE_WINDOW_MS : WINDOW_MS),
   )
-  // A file that is saved again and again counts once.
+  // A file that is saved repeatedly counts only once.
   const once = new Map(recent.map((loss) => [`${loss[0]} ${loss[1]}`, loss]))
   return [...once.values()].slice(-REMEMBERED_MAX)
 }
 
 /**
- * Whether the planned losses complete a mass change. Of the edits, only those of the busiest ten minutes count.
+ * Checks whether the planned losses, together with the recent ones, amount to a mass change. Edits
+ * with a known time count only if they fall into the busiest ten-minute window.
  *
  * @param recent earlier losses on the same side
- * @param files the number of synced files now
+ * @param files current number of synced files
  */
 export function isMassChange(
   planned: readonly CountedLoss[],
@@ -55,7 +68,7 @@ export function isMassChange(
       { key, weight: 1, editedAtMs: editedAtMs ?? undefined },
     ]),
   )
-  // A file that counts already adds nothing, unless it has counted at another time.
+  // A file that is already counted adds nothing, unless it was counted at a different time.
   const isCounted = ({ key, editedAtMs = Number.POSITIVE_INFINITY }: CountedLoss) => {
     const known = losses.get(key)
     return (

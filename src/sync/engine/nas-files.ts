@@ -1,7 +1,13 @@
-/** The files and folders that a NAS or an operating system adds to a disk or a shared folder. New pairs ignore them. */
+/**
+ * Lists the files and folders that a NAS or an operating system adds to a disk or shared folder.
+ * New pairs ignore them.
+ */
 import { isUnfinishedMove } from '../../base/index.js'
 
-/** Patterns for the thumbnails and attributes of the files beside them. Without those files, they mean nothing. */
+/**
+ * Patterns for sidecar files, which hold thumbnails and attributes of neighbouring files and are
+ * meaningless without them.
+ */
 const SIDECARS = [
   // Synology
   '@eaDir',
@@ -12,7 +18,7 @@ const SIDECARS = [
   '._*',
 ]
 
-/** The ignore patterns with which a new pair starts. In a pattern, a leading `#` must be escaped. */
+/** Default ignore patterns for a new pair. A leading `#` in a pattern must be escaped. */
 export const NAS_PATTERNS: readonly string[] = [
   ...SIDECARS,
   // Recycle bins and snapshots of Synology, QNAP, Samba and ZFS
@@ -25,7 +31,8 @@ export const NAS_PATTERNS: readonly string[] = [
   // Netatalk's databases
   '.AppleDB',
   '.AppleDesktop',
-  // What Linux and Windows keep at the top of a disk. Synology's `@tmp` is left out, because people use that name too.
+  // System folders that Linux and Windows create at the root of a disk. Synology's `@tmp` is
+  // omitted, because users choose that name too.
   'lost+found',
   '.Trash-[0-9]*',
   '$RECYCLE.BIN',
@@ -34,8 +41,9 @@ export const NAS_PATTERNS: readonly string[] = [
 ]
 
 /**
- * Whether an ignored entry with this name follows its folder into the trash, instead of keeping the folder in place. The
- * unfinished copy of a move does too, because its original was never deleted.
+ * Checks whether an ignored entry with this name moves to the trash with its folder, instead of
+ * preventing the folder's removal. This includes the partial copy of an unfinished move, because
+ * its original was never deleted.
  */
 export function isSidecar(name: string, isFolder = false): boolean {
   return SIDECARS.includes(name) || (name.startsWith('._') && !isFolder) || isUnfinishedMove(name)

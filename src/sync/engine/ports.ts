@@ -1,4 +1,7 @@
-/** What the engine needs from the outside. The simulator replaces all of it. */
+/**
+ * Interfaces through which the engine accesses the outside world. The simulator replaces all of
+ * them.
+ */
 import type { AbortOptions, DpsError } from '../../base/index.js'
 import type { DiskLayout } from '../../filesystem/index.js'
 import type { InodeNumber } from '../plan/index.js'
@@ -6,26 +9,29 @@ import type { ChangedPlace } from './report.js'
 
 export type { DiskLayout }
 
-/** The result of lstat(2). Times are in milliseconds since the epoch, and may have fractions. */
+/** The result of lstat(2). Times are in milliseconds since the epoch, and may be fractional. */
 export interface DiskStat {
   kind: 'file' | 'symlink' | 'folder' | 'other'
   device: number
   inode: InodeNumber
-  /** 0 unless it is a file. */
+  /** Size of a regular file in bytes, or 0 for any other kind of entry. */
   sizeBytes: number
   /** Permission bits. */
   mode: number
   mtimeMs: number
   ctimeMs: number
-  /** 0 if the file system doesn't know it. */
+  /** Creation time, or 0 if the file system does not record it. */
   birthtimeMs: number
 }
 
 export interface DiskFile {
   stat(): DiskStat
-  /** Returns fewer bytes only at the end of the file. */
+  /** Reads `length` bytes at `offset`. Returns fewer bytes only at the end of the file. */
   read(offset: number, length: number): Promise<Uint8Array>
-  /** Makes the file's bytes and attributes durable, whichever program wrote them. Does nothing if the system can't. */
+  /**
+   * Makes the file's content and attributes durable, regardless of which program wrote them. Does
+   * nothing if the system does not support this.
+   */
   flush(): Promise<void>
   close(): void
 }
@@ -35,70 +41,91 @@ export type Pieces = AsyncIterable<Uint8Array> | Iterable<Uint8Array>
 export interface WriteOptions {
   mode: number
   mtimeMs: number
-  /** If it is given, the file exists. It keeps its mode and this many bytes, and the pieces follow them. */
+  /**
+   * Number of bytes to keep from an existing file. If set, the file keeps its mode, and the new
+   * data is appended after these bytes.
+   */
   keptBytes?: number | undefined
 }
 
-/** Local bytes that a download can use. */
+/** Local data that a download can reuse. */
 export interface DownloadSources {
-  /** The version that is replaced. */
+  /** The local version that the download replaces. */
   old: DiskFile | undefined
-  /** What an earlier download has left. It may be damaged, or from another version. */
+  /**
+   * The partial file left by an earlier download. It may be corrupt or belong to another version.
+   */
   part: DiskFile | undefined
-  /** Gets the beginning of `part`, in order, as far as it has the digests of the file's chunks. */
+  /**
+   * Receives the leading chunks of `part`, in order, for as long as they match the digests of the
+   * remote file's chunks.
+   */
   onKept(bytes: Uint8Array): void
 }
 
 /**
- * The local folder of a pair. Paths are relative to it, with `/` between their names. No method follows a symlink at
- * the end of a path. Errors have the `code` of the system.
+ * Access to a pair's local folder. Paths are relative to that folder and use `/` as the separator.
+ * No method follows a symlink in the last path component. Errors carry the system's error `code`.
  *
- * Most methods are synchronous, so that hardly any time passes between checking a file and changing it.
+ * Most methods are synchronous, to minimise the time between checking a file and changing it.
  */
 export interface SyncDisk {
-  /** Undefined if nothing is there. */
+  /** Returns the status of an entry, or undefined if it does not exist. */
   stat(path: string): DiskStat | undefined
   names(path: string): string[]
   readLink(path: string): string
   open(path: string): DiskFile
   /**
-   * Creates a file. Its bytes and attributes are durable afterwards, its name isn't. If `pieces` throws, the earlier ones stay.
+   * Creates a file and makes its content and attributes durable, but not its directory entry. If
+   * `pieces` throws, the data received so far is kept.
    *
-   * @throws ABORTED if another program seems to have changed the file meanwhile
+   * @throws ABORTED if another program appears to have modified the file during the write
    */
   write(path: string, pieces: Pieces, options: WriteOptions): Promise<void>
   setAttributes(path: string, attributes: { mode?: number; mtimeMs?: number }): void
   /**
-   * Gives a new file or symlink the owner, group, extended attributes and ACL of the entry that it replaces, and then the
-   * mode. Missing if the disk has no owners.
+   * Gives a new file or symlink the owner, group, extended attributes and ACL of the entry that it
+   * replaces, and then sets its mode. This method is absent if the disk has no concept of owners.
    *
-   * @param mode undefined unless both are files
+   * @param mode undefined unless both entries are regular files
    */
   copyAccess?(from: string, to: string, mode: number | undefined): void
-  /** If this process is root, gives a new entry the owner and group of the folder for which it is meant. */
+  /**
+   * Gives a new entry the owner and group of its destination folder, if this process runs as root.
+   */
   copyOwner?(folder: string, to: string): void
   mkdir(path: string, mode: number): void
   symlink(target: string, path: string): void
   link(from: string, to: string): void
-  /** Between the disks of a pool, it copies and deletes, which gives other inodes. @throws ABORTED if either path changes meanwhile */
+  /**
+   * Renames an entry. Between the disks of a pool, the entry is copied and deleted, which changes
+   * its inode numbers.
+   * @throws ABORTED if either path changes during the operation
+   */
   rename(from: string, to: string): void
   unlink(path: string): void
   rmdir(path: string): void
-  /** Makes the names in a folder durable. */
+  /** Makes a folder's directory entries durable. */
   syncFolder(path: string): Promise<void>
   freeBytes(): number
   layout(): DiskLayout
   /**
-   * Looks up the files that programs have open for writing, as far as the system tells. That takes milliseconds.
+   * Finds the files that programs have open for writing, as far as the system reports them. This
+   * takes several milliseconds.
    *
-   * @returns whether the file at a path is one of them
+   * @returns a predicate that checks whether the file at a path is one of them
    */
   openFiles(): (path: string) => boolean
-  /** The paths in the folder at which something is mounted, as far as the system tells. */
+  /** Returns the mount points inside the folder, as far as the system reports them. */
   mountPoints(): ReadonlySet<string>
-  /** Why this system forbids the name. Undefined if it allows it. */
+  /**
+   * Returns the reason why this system forbids a file name, or undefined if the name is allowed.
+   */
   nameProblem(name: string): string | undefined
-  /** Announces that the folder is listed now, so that its later changes can be reported. */
+  /**
+   * Starts watching a folder that is about to be listed, so that later changes to it can be
+   * reported.
+   */
   watch(path: string): void
 }
 
@@ -114,40 +141,46 @@ export interface RemoteEntry {
   version: number
   name: string
   kind: 'file' | 'symlink' | 'folder'
-  /** The SHA-256 of a file in base64, the target of a symlink, or '' for a folder. Undefined if the cluster doesn't know it. */
+  /**
+   * The base64 SHA-256 of a file, the target of a symlink, or '' for a folder. Undefined if the
+   * cluster does not know the hash.
+   */
   content: string | undefined
   cid: string
   sizeBytes: number
   mode: number
   mtimeMs: number
-  /** The number of a folder's children. */
+  /** Number of children, if the entry is a folder. */
   entries: number
 }
 
-/** An entry as it was last seen. A call fails with ABORTED if the path has another one now. */
+/**
+ * Identifies a remote entry as it was last seen. A call fails with ABORTED if the path now holds a
+ * different entry or version.
+ */
 export interface RemoteVersion {
   path: string
   id: number
   version: number
 }
 
-/** A file or past version whose bytes the cluster has lost. */
+/** A file, or an earlier version of a file, whose content the cluster has lost. */
 export interface LostFile extends Pick<RemoteEntry, 'id' | 'content' | 'sizeBytes'> {
-  /** 0 for a past version. */
+  /** The file's current version number, or 0 if an earlier version was lost. */
   version: number
 }
 
-/** See `SyncChange` in `protos/dps/api/v1/sync.proto`. */
+/** A change to apply to the remote folder. See `SyncChange` in `protos/dps/api/v1/sync.proto`. */
 export interface RemoteChange {
   kind: 'mkdir' | 'file' | 'symlink' | 'attributes' | 'move' | 'remove'
   path: string
   parentId: number
   /**
-   * The entry that must be at the path, unless `version` is 0. The version alone doesn't tell: a folder has that of the
-   * file that last changed in it.
+   * Id of the entry that must be at the path, unless `version` is 0. The version alone is
+   * ambiguous, because a folder has the same version as the file that last changed in it.
    */
   id: number
-  /** 0: nothing may be there. */
+  /** Expected version of the entry. 0 means that nothing may exist at the path. */
   version: number
   data?: Uint8Array
   target?: string
@@ -160,9 +193,12 @@ export interface RemoteChange {
 export type ChangeOutcome = { id: number; version: number; cid: string } | DpsError
 
 export interface ChangeOptions extends AbortOptions {
-  /** All changes with the same text are one `undo`. */
+  /** Id of the pass. All changes with the same id form a single `undo` step. */
   pass: string
-  /** Nothing changes unless this is in the cluster's past. */
+  /**
+   * The last log position that the pair has seen. Changes are applied only if it is part of the
+   * cluster's history.
+   */
   seen: ClusterPosition
 }
 
@@ -171,80 +207,120 @@ export interface RemoteOutcomes {
   position: ClusterPosition
 }
 
-/** A person's answer to a `MassChange`, which holds for all computers. `id` and `fingerprints` are those of the question. */
+/**
+ * The user's answer to a `MassChange`, which applies to all computers. `id` and `fingerprints` are
+ * copied from the question.
+ */
 export interface MassChangeDecision {
   id: string
   choice: 'apply' | 'merge'
-  /** As the person has seen them, but relative to the folder of the pair that reads this. */
+  /**
+   * The paths and counts that were shown to the user, relative to the folder of the pair that reads
+   * the decision.
+   */
   places: ChangedPlace[]
   fingerprints: string
 }
 
-/** The remote folder of a pair. Paths are relative to it. See protos/dps/api/v1/sync.proto. */
+/**
+ * Access to a pair's remote folder. Paths are relative to that folder. See
+ * protos/dps/api/v1/sync.proto.
+ */
 export interface SyncRemote {
-  /** The most bytes of small files for one call. */
+  /** Maximum total size, in bytes, of the small files in one call. */
   readonly batchBytes: number
-  /** Returns the remote folder, the current position, and whether `seen` is in the past of this cluster. */
+  /**
+   * Returns the remote folder, the current log position, and whether `seen` is part of this
+   * cluster's history.
+   */
   check(
     seen: ClusterPosition | undefined,
     options: AbortOptions,
   ): Promise<{
     position: ClusterPosition
     isInPast: boolean
-    /** True if `seen` is too old to tell. */
+    /** True if `seen` is too old for the cluster to verify. */
     isForgotten?: boolean
     sharedIndex: number
     folder: RemoteEntry | undefined
   }>
-  /** Creates the folder of the pair with its parents. */
+  /** Creates the pair's remote folder and any missing parents. */
   createFolder(options: AbortOptions): Promise<void>
-  /** @param changedSince leaves out entries with this or a lower version */
+  /**
+   * Lists the entries of a remote folder.
+   * @param changedSince omits entries with this or a lower version
+   */
   list(folder: RemoteVersion, changedSince: number, options: AbortOptions): Promise<RemoteEntry[]>
   apply(changes: readonly RemoteChange[], options: ChangeOptions): Promise<RemoteOutcomes>
-  /** Stores a large file, or nothing if `pieces` throws. Sends only chunks that `replaced` and earlier attempts lack. */
+  /**
+   * Uploads a large file, and stores nothing if `pieces` throws. Sends only the chunks that are
+   * missing from `replaced` and from earlier attempts.
+   */
   upload(
     change: RemoteChange,
     source: { pieces: Pieces; sizeBytes: number; replaced: RemoteVersion | undefined },
     options: ChangeOptions,
   ): Promise<RemoteOutcomes>
-  /** Reads small files whole. Each has its bytes or its error, in the order of `files`. */
+  /**
+   * Reads several small files completely. Returns the content or the error for each file, in the
+   * order of `files`.
+   */
   read(files: readonly RemoteVersion[], options: AbortOptions): Promise<(Uint8Array | DpsError)[]>
-  /** Verifies `part`, and returns the bytes of a large file that follow the kept ones. Fetches only chunks that `old` lacks. */
+  /**
+   * Verifies `part`, and returns the rest of a large file after the bytes that were kept. Fetches
+   * only the chunks that are missing from `old`.
+   */
   download(file: RemoteVersion, sources: DownloadSources, options: AbortOptions): Promise<Pieces>
-  /** Compares without a download. */
+  /** Checks whether a local file has the same content as a remote file, without downloading it. */
   isEqual(file: RemoteVersion, local: DiskFile, options: AbortOptions): Promise<boolean>
-  /** Lets the cluster read the first bytes of a file. @returns their SHA-256 in base64 @throws DATA_LOSS if they are lost */
+  /**
+   * Asks the cluster to read and hash the first `sizeBytes` of a file.
+   * @returns the SHA-256 in base64
+   * @throws DATA_LOSS if the content is lost
+   */
   hash(file: RemoteVersion, sizeBytes: number, options: AbortOptions): Promise<string>
-  /** The losses in this folder that the cluster can name. There may be more. */
+  /**
+   * Lists the files in this folder that the cluster is known to have lost. The list may be
+   * incomplete.
+   */
   lost(options: AbortOptions): Promise<LostFile[]>
-  /** The decisions about folders at, above or below this one, the oldest first. It may leave out those with a `known` id. */
+  /**
+   * Returns the decisions that concern this folder, its ancestors or its descendants, oldest first.
+   * Decisions with a `known` id may be omitted.
+   */
   decisions(known: readonly string[], options: AbortOptions): Promise<MassChangeDecision[]>
 }
 
-/** Says that the drive had the bytes of a file which is now in the local trash. */
+/** Records that the content of a file in the local trash was stored in the drive. */
 export interface TrashReceipt {
-  /** In the trash, relative to the local folder. */
+  /** Path of the file in the trash, relative to the local folder. */
   path: string
-  /** The SHA-256 in base64. */
+  /** SHA-256 of the file, in base64. */
   content: string
   sizeBytes: number
-  /** The drive had got the bytes at this position or before. */
+  /** A log position by which the drive had received the content. */
   position: ClusterPosition
 }
 
-/** Bounds the local trash. Only files with a receipt go before their time. */
+/** Limits the size of the local trash. Only files with a receipt are deleted before they expire. */
 export interface SyncTrash {
   addReceipt(receipt: TrashReceipt): void
-  /** Deletes files until the trash is within its bound, and so many bytes are free, as far as possible. Only an abort makes it fail. */
+  /**
+   * Deletes files, as far as possible, until the trash is within its limit and `neededBytes` are
+   * free. Rejects only if it is aborted.
+   */
   makeRoom(neededBytes: number, options: AbortOptions): Promise<void>
 }
 
-/** The database of a pair: texts by key. */
+/** A pair's database, as a key-value store of strings. */
 export interface RecordStore {
   get(key: string): Promise<string | undefined>
-  /** All records, in pages. */
+  /** Yields all records, one page at a time. */
   records(): AsyncIterable<[key: string, value: string][]>
-  /** Writes all records or none, durably. An undefined value deletes its key. It reads `records` before it returns. */
+  /**
+   * Writes the records atomically and durably. An undefined value deletes its key. `records` is
+   * consumed synchronously, before the call returns.
+   */
   write(records: Iterable<[key: string, value: string | undefined]>): Promise<void>
   clear(): Promise<void>
 }

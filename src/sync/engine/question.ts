@@ -1,4 +1,7 @@
-/** How the question about a mass change names its changes, and how any computer recognises them in a decision. */
+/**
+ * Builds the question about a mass change, and lets any computer check whether a decision covers
+ * one of its own changes.
+ */
 import { createHash } from 'node:crypto'
 import {
   type AskedLoss,
@@ -15,8 +18,9 @@ import type { ChangedPlace, MassChange } from './report.js'
 export const EXAMPLES = 5
 const PLACES_MAX = 100
 /**
- * `fingerprints` has a head, and at most this many entries. The head has the side, and the highest version of a removed
- * folder. An entry has a hash of the id, size and time, and one of the content, which the cluster may not know.
+ * Maximum number of entries in `fingerprints`. They follow a header that holds the side and the
+ * highest version of any removed folder. Each entry is a hash of the id, size and time, followed by
+ * a hash of the content, which the cluster may not know.
  */
 const FINGERPRINTS_MAX = 10_000
 const ENTRY_CHARS = 16
@@ -24,15 +28,22 @@ const KEY_CHARS = 11
 const UNKNOWN = 'AAAAA'
 const FOLDER = 'folder'
 
-/** What becomes of a file on this side: '' if it is removed, and otherwise its next size, time and content. */
+/**
+ * Describes what would happen to a file on this side: '' for a removal, and otherwise its new size,
+ * time and content.
+ */
 export function changeOf(item: SyncItem, side: Side): string {
   const next = item[otherSide(side)]
-  // With the same content, it has moved out of the synced folders.
+  // If the content is the same, the file has moved out of the synced folders.
   if (!next || isSameContent(next, item[side]!)) return ''
   return `${next.sizeBytes} ${next.mtimeMs}|${next.content === next.cid ? '' : next.content}`
 }
 
-/** Undefined if nothing is asked on this side. @param prefix of the id */
+/**
+ * Builds the question for the losses that await confirmation on one side. Returns undefined if
+ * there are none.
+ * @param prefix the prefix of the question's id
+ */
 export function questionOf(
   tree: SyncTree,
   side: Side,
@@ -61,13 +72,17 @@ export function questionOf(
   }
 }
 
+/** Returns the losses on one side that are still waiting for the user's confirmation. */
 export function askedOn(tree: SyncTree, side: Side): [SyncItem, AskedLoss][] {
   return [...tree.asked].filter(
     ([item, loss]) => loss.side === side && !loss.isAllowed && item[side],
   )
 }
 
-/** Joins the deepest places to their folders until they are few enough. */
+/**
+ * Summarises changed files as at most `PLACES_MAX` paths, by repeatedly merging the deepest ones
+ * into their parent folders.
+ */
 function placesOf(files: ChangedPlace[]): ChangedPlace[] {
   let places = files
   const depthOf = ({ path }: ChangedPlace) => (path === '' ? 0 : path.split('/').length)
@@ -92,7 +107,10 @@ function placesOf(files: ChangedPlace[]): ChangedPlace[] {
   return places.toSorted((a, b) => (a.path < b.path ? -1 : 1))
 }
 
-/** A removed folder stands for all files in it, so these come last. */
+/**
+ * Encodes the fingerprints of the changes. A removed folder covers all files in it, so those files
+ * come last in case the list is truncated.
+ */
 function fingerprintsOf(asked: readonly [SyncItem, AskedLoss][], side: Side): string {
   const folders = new Set<SyncItem>()
   const alone: [SyncItem, string][] = []
@@ -118,7 +136,7 @@ function fingerprintOf({ id }: SyncItem, change: string): [key: string, content:
   return [digest(`${id} ${state}`, KEY_CHARS), content ? digest(content, UNKNOWN.length) : UNKNOWN]
 }
 
-/** The folders around a removed file that were removed too, the innermost first. */
+/** Returns the ancestors of a removed file that were removed too, innermost first. */
 function removedAbove(item: SyncItem, side: Side): SyncItem[] {
   const folders: SyncItem[] = []
   if (item[otherSide(side)]) return folders
@@ -127,11 +145,11 @@ function removedAbove(item: SyncItem, side: Side): SyncItem[] {
   return folders
 }
 
-/** A decision, ready for many lookups. */
+/** A decision about a mass change, indexed for fast lookups. */
 export class DecidedChanges {
   readonly id: string
   readonly choice: MassChangeDecision['choice']
-  /** The side that the computer which asked would have changed. */
+  /** The side that would have changed, from the point of view of the computer that asked. */
   readonly side: Side
   readonly #places: readonly ChangedPlace[]
   readonly #folderVersion: number
@@ -149,22 +167,24 @@ export class DecidedChanges {
     }
   }
 
-  /** Whether the fingerprints have this change. */
+  /** Checks whether the decision's fingerprints include this change. */
   names(item: SyncItem, { side, change }: AskedLoss): boolean {
     const isRemoved = (at: SyncItem) => at.version <= this.#folderVersion && this.#has(at, FOLDER)
     return this.#has(item, change) || (side === 'local' && removedAbove(item, side).some(isRemoved))
   }
 
   /**
-   * Whether the change fits into the places and numbers that the person has seen. The id and the fingerprints are no
-   * proof of that, because they come from a computer that may be stolen.
+   * Checks whether a change fits within the paths and counts that were shown to the user. The id
+   * and the fingerprints do not prove this, because they come from a computer that may have been
+   * stolen.
    *
-   * @param used for each place, the removals and the replacements that the decision has covered. This one is added
+   * @param used the number of removals and replacements that the decision has already covered for
+   *   each path. It is incremented on a match
    */
   shows(tree: SyncTree, item: SyncItem, { side, change }: AskedLoss, used: number[]): boolean {
     const path = tree.pathOf(item, side)
     const slotOf = (at: number) => 2 * at + Number(change !== '')
-    // They are sorted, so the last one is the innermost.
+    // The paths are sorted, so the last match is the innermost.
     const at = this.#places.findLastIndex(
       (place, index) =>
         (place.isFolder

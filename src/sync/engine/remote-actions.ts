@@ -1,4 +1,7 @@
-/** Carries out the actions that change the cluster. Each names the version that it expects. */
+/**
+ * Executes the sync actions that change the cluster. Each change is conditional on the version that
+ * it expects to find.
+ */
 import { createHash } from 'node:crypto'
 import { DpsError } from '../../base/index.js'
 import {
@@ -33,7 +36,10 @@ import type {
 } from './ports.js'
 import type { PairFacts } from './state.js'
 
-/** A small file may have grown by this much since its batch was put together. The largest batch then still fits into a call. */
+/**
+ * How much a small file may grow, in bytes, after its batch was assembled. With this limit, even
+ * the largest batch still fits into one call.
+ */
 const GROWN_BYTES_MAX = 4 * 1024
 
 export interface RemoteActionsComponents {
@@ -42,11 +48,15 @@ export interface RemoteActionsComponents {
   local: LocalFolder
   ignoreRules: Pick<IgnoreRules, 'ignoresNow'>
   remote: Pick<SyncRemote, 'apply' | 'upload'>
-  /** See `TransferScope`. Undefined unless the actions are for a large file. */
+  /**
+   * Waits until the transfer may change the tree; see `TransferScope`. Set only if the actions are
+   * for a large file.
+   */
   inTurn: (() => Promise<void>) | undefined
   onBytes(bytes: number): void
 }
 
+/** Sends local changes to the cluster and records the results in the tree. */
 export class RemoteActions {
   readonly #components: RemoteActionsComponents
   readonly #options: Omit<ChangeOptions, 'seen'>
@@ -57,10 +67,10 @@ export class RemoteActions {
   }
 
   /**
-   * Carries out actions without large files in one call.
+   * Executes a batch of actions in a single call. The batch must not contain large files.
    *
-   * @param onEnd called for each action, with its error if it has failed
-   * @throws if the call fails as a whole
+   * @param onEnd called for each action, with the error if it failed
+   * @throws if the whole call fails
    */
   async run(
     actions: readonly SyncAction[],
@@ -70,11 +80,11 @@ export class RemoteActions {
     const sent: SyncAction[] = []
     const changes: RemoteChange[] = []
     for (const action of actions) {
-      // Another move of this plan may have put the target there.
+      // Another move in this plan may have put the destination inside the item.
       if ('to' in action && tree.isInside(action.to.parent, action.item, 'remote')) continue
       try {
         const isFile = this.#changeOf(action).kind === 'file'
-        // Reading may give the file a later time.
+        // Read the file first, because reading may update its recorded modification time.
         const data = isFile && { data: await this.#read(action) }
         changes.push({ ...this.#changeOf(action), ...data })
         sent.push(action)
@@ -95,7 +105,7 @@ export class RemoteActions {
     }
   }
 
-  /** Creates or updates a large file. */
+  /** Uploads a new or changed large file, and records the result in the tree. */
   async upload(action: SyncAction): Promise<void> {
     const { tree, remote, onBytes } = this.#components
     const { item } = action
@@ -124,19 +134,20 @@ export class RemoteActions {
     })
     const [outcome] = this.#outcomesOf(result)
     if (outcome instanceof DpsError) throw outcome
-    // No later scan would correct the tree. So this counts as an upload whose answer was lost.
+    // No later scan would correct the tree, so treat this like an upload whose response was lost.
     if (action.type === 'create' && hasLeftAlready(tree, item, outcome!)) throw changedMeanwhile()
     setSnapshot(tree, item, snapshot)
-    // A file that shares chunks with its former version has no hash in the cluster at first.
+    // The cluster initially has no hash for a file that shares chunks with its previous version.
     tree.set(item, 'local', changed(item.local!, { cid: outcome!.cid }))
     this.#record(action, outcome!)
   }
 
   /**
-   * Calls `use` with the bytes that a file has had at one moment. If the file grows meanwhile, they end with an error,
-   * and `use` is called once more.
+   * Calls `use` with a consistent version of a local file. If the file grows during the read, the
+   * stream fails and `use` is called once more with a snapshot.
    *
-   * @returns `snapshot`: that state of the file, if `use` has read all bytes
+   * @returns the result of `use`, and in `snapshot` the version that was read, provided that `use`
+   *   consumed the whole stream
    */
   async #reading<T>(
     { type, item }: SyncAction,
@@ -148,7 +159,8 @@ export class RemoteActions {
     const known = type === 'repair' ? undefined : item.local!.content
     local.snapshots.delete(item.local!)
     let content: string | undefined
-    // The bytes may be newer than the scan and than a pattern that ignores them: the file has grown, or its times are coarse.
+    // If the file has grown or has coarse timestamps, its content may be newer than both the scan
+    // and a pattern that ignores it.
     const checkNotIgnored = async () => {
       if (await components.ignoreRules.ignoresNow(path)) throw changedMeanwhile()
     }
@@ -232,7 +244,10 @@ export class RemoteActions {
   }
 }
 
-/** Whether a scan has come after the upload of a new file, and has found it elsewhere, or missed it in its folder. */
+/**
+ * Checks whether a scan ran after a new file was uploaded, and either found the file elsewhere or
+ * did not find it in its folder.
+ */
 function hasLeftAlready(
   tree: SyncTree,
   { local }: SyncItem,

@@ -1,4 +1,4 @@
-/** Finds out what has changed in the remote folder. It lists only folders that have another version than before. */
+/** Scans the remote folder for changes. Only folders whose version has changed are listed. */
 import { type AbortOptions, forEachConcurrently } from '../../base/index.js'
 import { newEntry, type SyncEntry, type SyncItem, type SyncTree } from '../plan/index.js'
 import { drain } from './drain.js'
@@ -15,29 +15,35 @@ export interface RemoteScanComponents {
 }
 
 interface WantedFolder extends RemoteVersion {
-  /** The number of its children, if its parent was just listed. */
+  /** Number of children of the folder. Known only if its parent was just listed. */
   entries?: number
 }
 
 interface Listing {
   folder: RemoteVersion
   entries: RemoteEntry[]
-  /** False if it has only the changed entries, and nothing was removed. */
+  /**
+   * Whether the listing has all entries. If false, it has only the changed ones, and nothing was
+   * removed.
+   */
   isWhole: boolean
 }
 
 /**
- * One scan. `look` doesn't change the tree, so that the caller can check the cluster before `apply` does.
+ * A single scan of the remote folder. `look` does not change the tree, so the caller can verify the
+ * cluster before committing the result with `apply`.
  *
- * The listings are from different moments. A folder gets the version that it had before it was listed, so the next scan
- * finds whatever this one has missed.
+ * The listings are taken at different times. Each folder is recorded with the version that it had
+ * before it was listed, so the next scan finds anything that this one missed.
  */
 export class RemoteScan {
-  /** False if a folder moved meanwhile. An item that is missing may then be in that folder. */
+  /**
+   * False if a folder moved during the scan, in which case a missing item may be in that folder.
+   */
   isComplete = true
   readonly #components: RemoteScanComponents
   readonly #options: AbortOptions
-  /** Parents first. */
+  /** The listings collected so far, parents before children. */
   readonly #listings: Listing[] = []
   readonly #asked = new Set<number>()
 
@@ -46,10 +52,15 @@ export class RemoteScan {
     this.#options = options
   }
 
+  /** Whether the scan has collected no listings. */
   get isEmpty(): boolean {
     return this.#listings.length === 0
   }
 
+  /**
+   * Lists every remote folder whose version differs from the one last listed. Call {@link apply} to
+   * commit the result.
+   */
   async look(root: RemoteEntry): Promise<void> {
     const { tree } = this.#components
     const { id, version, entries } = root
@@ -64,7 +75,10 @@ export class RemoteScan {
     await this.#descend(folders.filter((each) => this.#isWanted(each)))
   }
 
-  /** Whether `apply` would move, remove or replace the item, or give its name to another one. */
+  /**
+   * Checks whether `apply` would move, remove or replace the item, or give its name to another
+   * item.
+   */
   changes(item: SyncItem): boolean {
     const { parent, name } = (item.remote ?? item.local)!
     const id = item.remote && item.id
@@ -125,7 +139,9 @@ export class RemoteScan {
     }
   }
 
-  /** Moves, adds and drops the items in the tree. It uses up the listings. */
+  /**
+   * Commits the scan by moving, adding and dropping items in the tree. This consumes the listings.
+   */
   apply(root: RemoteEntry): void {
     const { tree } = this.#components
     tree.setVersion(tree.root, root.id, root.version)
@@ -143,7 +159,8 @@ export class RemoteScan {
           item = tree.withId(entry.id) ?? tree.newItem(entry.kind === 'folder'),
           before = item.remote,
         } = known.get(entry.id) ?? {}
-        // It has moved between two listings. This folder stays unlisted, and the next scan tells where it is.
+        // The item moved between two listings. This folder stays unlisted, and the next scan
+        // determines where the item is.
         if (placed.has(item)) hasAll = false
         if (placed.has(item) || (item.remote && item.version === entry.version)) continue
         placed.add(item)
@@ -155,7 +172,10 @@ export class RemoteScan {
     for (const { item } of known.values()) if (!item.remote) tree.drop(item, 'remote')
   }
 
-  /** Takes the items that are no longer at their place out of their folders. @returns them by their ids */
+  /**
+   * Detaches the items that are no longer at their recorded location from their folders.
+   * @returns those items with their previous entries, keyed by id
+   */
   #unlink(): Map<number, { item: SyncItem; before: SyncEntry }> {
     const { tree } = this.#components
     const items = new Set<SyncItem>()
@@ -182,7 +202,7 @@ function entryOf(entry: RemoteEntry, parent: SyncItem, before: SyncEntry | undef
     parent,
     name,
     kind,
-    // This device may have found out the hash that the cluster lacks.
+    // This device may have computed a hash that the cluster does not know.
     content: entry.content ?? (before?.cid === cid ? before.content : cid),
     cid: entry.content === undefined ? cid : undefined,
     sizeBytes: isFile ? sizeBytes : 0,

@@ -1,58 +1,88 @@
-/** What the engine tells about a pass, and what a user can answer. Paths are relative to the folder of the pair. */
+/**
+ * Types for what the engine reports about a pass, and for the user's answers. Paths are relative to
+ * the pair's folder.
+ */
 import type { Side, SyncAction, SyncTree } from '../plan/index.js'
 
-/** Why a pair waits until the cause is gone or the user has answered. See {@link needsPlanConfirmation} for what goes on. */
+/**
+ * A reason why a pair waits until the cause is resolved or the user answers. See
+ * {@link needsPlanConfirmation} for the halts that let other changes continue.
+ */
 export type Halt =
   | {
       /**
-       * - `marker-missing`: the local folder is gone, or is another one
-       * - `folder-missing`: the same in the cluster
-       * - `set-back`: the cluster has lost changes that this pair has seen
-       * - `long-away`: the cluster can't tell whether it has, because the pair was not synced for over 400 days
+       * The kind of mismatch that has stopped the pair.
+       *
+       * - `marker-missing`: the local folder is missing, or is a different folder
+       * - `folder-missing`: the remote folder is missing, or is a different folder
+       * - `other-cluster`: the node belongs to a different cluster than before
+       * - `set-back`: the cluster was rolled back, and has lost changes that this pair has seen
+       * - `long-away`: the cluster cannot rule out a rollback, because the pair has not synced for
+       *   over 400 days
        */
       cause: 'marker-missing' | 'folder-missing' | 'other-cluster' | 'set-back' | 'long-away'
     }
   | {
-      /** The local folder, or the database of the pair, comes from a backup. */
+      /** The local folder or the pair's database was restored from a backup. */
       cause: 'restored'
       part: 'folder' | 'database'
     }
   | {
-      /** After a change from elsewhere or a loss of the settings, sync would upload entries that this computer has ignored. */
+      /**
+       * Sync would upload entries that this computer used to ignore, because of a change from
+       * elsewhere or because its settings were lost.
+       */
       cause: 'unignored'
       entries: number
       examples: string[]
-      /** The patterns that have ignored them. */
+      /** The patterns that used to ignore the entries. */
       patterns: string[]
-      /** With these patterns in its settings, the pair goes on ignoring them. */
+      /** Patterns to add to the pair's settings to keep ignoring the entries. */
       keeping: string[]
     }
   | MassChange
 
-/** The question about very many removals and replacements, or about any removal after a disk may have dropped out. Its size is bounded, however many they are. */
+/**
+ * A request to confirm a large number of removals and replacements, or any removal after a disk may
+ * have dropped out. Its size is bounded regardless of the number of changes.
+ */
 export interface MassChange {
   cause: 'mass-change'
-  /** Names exactly these changes of this pair, in at most 80 characters. */
+  /** Identifies exactly this set of changes of this pair. At most 80 characters long. */
   id: string
   /** The side that would change. */
   side: Side
   removed: number
   replaced: number
-  /** How many of them look encrypted now, in their places or under new names. Only about 1,000 are examined. */
+  /**
+   * Number of affected files that now look encrypted, under either their old or a new name. Only
+   * about 1,000 files are examined.
+   */
   encrypted: number
   examples: string[]
-  /** At most 100, which have all changes: the files, or else their folders. */
+  /**
+   * At most 100 paths that together cover all changes: the files themselves or, if there are too
+   * many, their folders.
+   */
   places: ChangedPlace[]
-  /** By these, each computer recognises the changes. At most 161,000 characters of base64 that only the engine reads. */
+  /**
+   * Opaque data from which any computer's engine can recognise these changes. At most 161,000
+   * base64 characters.
+   */
   fingerprints: string
-  /** The files that sync has already removed or replaced on this side, in the last ten minutes. */
+  /**
+   * Number of files that sync has already removed or replaced on this side in the last ten minutes.
+   */
   synced: number
-  /** Set if the local file system has shrunk or changed, so that the missing files may be on a disk that is not mounted. */
+  /**
+   * Set if the local file system has shrunk or changed, which suggests that the missing files are
+   * on a disk that is not mounted.
+   */
   hasDiskChanged?: true
 }
 
 export interface ChangedPlace {
-  /** '' for the folder of the pair. */
+  /** Path of the file or folder, or '' for the pair's folder itself. */
   path: string
   isFolder: boolean
   removed: number
@@ -60,9 +90,13 @@ export interface ChangedPlace {
 }
 
 /**
- * `merge` keeps the files of both sides, and ends only a halt with this cause. `apply` allows the mass change with this id,
- * and nothing if that has changed since. `accept` takes a restore for a change like others. `unignore` allows the upload of what these
- * patterns have ignored.
+ * The user's answer to a halt.
+ *
+ * - `merge` keeps the files of both sides, and resolves only a halt with the given cause.
+ * - `apply` allows the mass change with the given id, and has no effect if the set of changes is no
+ *   longer the same.
+ * - `accept` treats a restore like any other change.
+ * - `unignore` allows uploading what the given patterns used to ignore.
  */
 export type SyncAnswer = { id: string } & (
   | { choice: 'merge'; cause: Halt['cause'] }
@@ -71,15 +105,19 @@ export type SyncAnswer = { id: string } & (
   | { choice: 'unignore'; patterns: string[] }
 )
 
-/** Whether the halt asks the user to confirm a part of a plan. The rest of the plan goes on, and the report describes the pair. */
+/**
+ * Checks whether a halt only asks the user to confirm part of a plan. In that case the rest of the
+ * plan continues, and the report describes the pair as usual.
+ */
 export function needsPlanConfirmation({ cause }: Halt): boolean {
   return cause === 'mass-change' || cause === 'unignored'
 }
 
 /**
- * The answer that `sync resume` gives. `apply` becomes `merge` unless the halt is about a plan or a restore.
+ * Converts a choice given to `sync resume` into an answer to the halt. `apply` becomes `merge`
+ * unless the halt is about a plan or a restore.
  *
- * @param id must differ from those of earlier answers
+ * @param id a unique id, which must differ from those of earlier answers
  */
 export function answerTo(halt: Halt, choice: 'merge' | 'apply', id: string): SyncAnswer {
   if (choice === 'apply' && halt.cause === 'restored') return { id, choice: 'accept' }
@@ -105,18 +143,27 @@ export interface PassReport {
   halt: Halt | undefined
   /** Number of files and symlinks that have been synced. */
   files: number
-  /** Number of items that still differ, and are not among the obstacles. */
+  /** Number of items that still differ, excluding those that are blocked by an obstacle. */
   pending: number
-  /** Of a one-way pair: the number of files that were changed or removed on the side that receives, and stay so. */
+  /**
+   * In a one-way pair, the number of files that were changed or removed on the receiving side and
+   * are left that way.
+   */
   diverged: number
   problems: SyncProblem[]
   /** The paths of conflict copies. */
   conflicts: string[]
   /** Number of changes that this pass has made. */
   changes: number
-  /** True if files were still being written or moved. The next pass finishes the work, and belongs to the same `undo`. */
+  /**
+   * True if files were still being written or moved. The next pass finishes the work as part of the
+   * same `undo` step.
+   */
   isSettling: boolean
-  /** Milliseconds until another pass is needed even if nothing changes. */
+  /**
+   * Milliseconds until another pass is needed even if nothing changes, or undefined if none is
+   * needed.
+   */
   retryInMs: number | undefined
 }
 
@@ -126,11 +173,12 @@ export interface PlannedStep {
   /** The side that changes. */
   side: Side
   path: string
-  /** Only for `move` and `conflict`. */
+  /** Destination path. Set only for `move` and `conflict`. */
   to?: string
   isFolder: boolean
 }
 
+/** Describes an action for display, with its items resolved to paths. */
 export function stepOf(tree: SyncTree, action: SyncAction): PlannedStep {
   const { type, item, side } = action
   const { parent, name } = (item[side] ?? item.local ?? item.remote)!

@@ -1,10 +1,11 @@
 /**
- * Tells whether the local folder and the database of a pair are from the same time. Both have a number that grows with
- * each save. In the folder it is the name of an empty file: a rename needs no free space, and a restore can't skip it as
- * unchanged. The folder gets its number first, so after a crash it is ahead by one.
+ * Detects whether a pair's local folder or its database was restored from a backup. Both store a
+ * revision number that increases with each save. In the folder, the number is the name of an empty
+ * file, because a rename needs no free space and a restore cannot skip the file as unchanged. The
+ * folder is updated first, so after a crash it is ahead by one.
  *
- * A database that has lost its last save is behind by one too. To tell the two apart, a second empty file, `saved-N`, gets
- * the number after the database has it.
+ * A database that has lost its last save is also behind by one. To distinguish the two cases, a
+ * second empty file, `saved-N`, is updated after the database has stored the number.
  */
 import type { WallClock } from '../../base/index.js'
 import { STATE_FOLDER } from './filter.js'
@@ -13,6 +14,10 @@ import type { SyncDisk } from './ports.js'
 
 const SAVED = 'saved-'
 
+/**
+ * Maintains the revision number in a pair's local folder, and compares it with the number in the
+ * database.
+ */
 export class FolderRevision {
   readonly #disk: SyncDisk
   readonly #clock: WallClock
@@ -22,18 +27,26 @@ export class FolderRevision {
     this.#clock = clock
   }
 
-  /** Which of the two comes from a backup, if any. @param saved the number in the database */
+  /**
+   * Returns which of the folder and the database was restored from a backup, or undefined if
+   * neither was.
+   * @param saved the revision number in the database
+   */
   restoredPart(saved: number): 'folder' | 'database' | undefined {
     const numbers = this.#numbers()
     // The disk was unplugged.
     if (!this.#disk.stat(MARKER)) return undefined
-    // A restore that deletes nothing adds its number to the current one.
+    // A restore that does not delete files leaves its old revision file next to the current one.
     if (numbers.length !== 1 || numbers[0]! < saved) return 'folder'
     const isBehind = numbers[0]! > saved + 1 || this.#numbers(SAVED).some((each) => each > saved)
     return isBehind ? 'database' : undefined
   }
 
-  /** @returns the number to save. It stays the same while the folder is away, can't be changed or doesn't fit */
+  /**
+   * Increments the folder's revision ahead of a save.
+   * @returns the number to store in the database. It is unchanged if the folder is missing, is not
+   *   writable, or does not match the database
+   */
   async advance(saved: number): Promise<number> {
     const disk = this.#disk
     const [from, to] = [`${REVISION}/${saved}`, `${REVISION}/${saved + 1}`]
@@ -48,7 +61,10 @@ export class FolderRevision {
     }
   }
 
-  /** Notes that the database has this number durably. Like {@link advance}, it does nothing if the folder can't take it. */
+  /**
+   * Records in the folder that the database has durably stored this revision. Like {@link advance},
+   * it does nothing if the folder cannot be updated.
+   */
   async confirm(saved: number): Promise<void> {
     const disk = this.#disk
     const pathOf = (number: number) => `${REVISION}/${SAVED}${number}`
@@ -64,7 +80,10 @@ export class FolderRevision {
     }
   }
 
-  /** Gives the folder a number that fits no earlier database. @returns the number to save */
+  /**
+   * Gives the folder a new revision that matches no earlier copy of the database.
+   * @returns the number to store in the database
+   */
   async renew(saved = 0): Promise<number> {
     const disk = this.#disk
     if (!disk.stat(MARKER)) throw changedMeanwhile()

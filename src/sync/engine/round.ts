@@ -1,4 +1,19 @@
-/** Carries out one plan: folders, then moves, then small contents, then removals. Large files travel beside the last two. */
+/**
+ * Executes one plan in order: folders, moves, small files, and finally removals. Large files are
+ * transferred concurrently with the last two phases.
+ *
+ * Small files are sent in batches whose size adapts to the speed of the connection, with edits
+ * ahead of new files. Large files are handed to `Transfers`, and may outlive the round. Removals
+ * come last and are deferred while small files remain, because an apparent removal may be one half
+ * of a move whose other half has not been transferred yet.
+ *
+ * A round has a time limit, after which it starts no new batches. The engine then saves the tree
+ * and plans again, so a new change does not wait for the whole backlog. The first batch always
+ * starts, which guarantees progress.
+ *
+ * An error that affects one item is reported through `onEnd`, and the round continues. An abort, an
+ * unreachable node, a rejected token or a bug in this program fails the whole round.
+ */
 import {
   type AbortOptions,
   DpsError,
@@ -21,19 +36,31 @@ import type { SyncRemote } from './ports.js'
 import type { RemoteActions } from './remote-actions.js'
 import type { LargeWork, TransferScope, Transfers } from './transfers.js'
 
-/** Larger files travel alone, and only their changed chunks. So do those that are too large for a batch on this line. */
+/**
+ * Maximum size, in bytes, of a file that is transferred in a batch. Larger files, and files that
+ * exceed the current batch size, are transferred individually as deltas.
+ */
 const SMALL_FILE_BYTES = 512 * 1024
-/** A batch of small files has at most this many. */
+/** Maximum number of small files in one batch. */
 const BATCH_FILES = 256
 const BATCHES_AT_ONCE = 3
-/** Each file on its way takes about 25 kB in the node, so a tight memory budget allows one small batch at a time. */
+/**
+ * Maximum number of files in a batch when memory is tight, in which case only one batch runs at a
+ * time. Each file in flight takes about 25 kB in the node.
+ */
 const TIGHT_BATCH_FILES = 128
-/** Each of them mostly waits for its `fsync`. */
+/**
+ * Number of small files that are written concurrently. Each write spends most of its time waiting
+ * for `fsync`.
+ */
 const WRITES_AT_ONCE = 8
 const VERIFIED_AT_ONCE = 4
-/** No transfer begins after this time, so that the state is saved and new changes don't wait for all earlier ones. */
+/**
+ * Time after which a round starts no more transfers, so that the state gets saved and new changes
+ * do not wait for the whole backlog.
+ */
 export const ROUND_MS = 5_000
-/** The same, once something has changed. */
+/** The shorter time limit of a round that applies once a new change has been detected. */
 const INTERRUPTED_ROUND_MS = 1_500
 
 export interface BothActions {
@@ -44,24 +71,31 @@ export interface BothActions {
 export interface RoundComponents extends BothActions {
   tree: SyncTree
   transfers: Transfers
-  /** The actions for one large file. */
+  /** Creates the action executors for the transfer of one large file. */
   actionsIn(scope: TransferScope): BothActions
   remote: Pick<SyncRemote, 'read'>
-  /** By the side that receives. */
+  /** Adaptive batch sizes, keyed by the receiving side. */
   batchSizes: Record<Side, BatchSize>
   clock: MonotonicClock
-  /** Called after each action, with its error if it has failed. `action` is undefined if the item was only read. */
+  /**
+   * Called after each action, with the error if it failed. `action` is undefined if the item was
+   * only read.
+   */
   onEnd(item: SyncItem, action: SyncAction | undefined, error?: unknown): void
 }
 
+/**
+ * Executes the actions of one plan within a time limit. Errors that affect a single item are
+ * reported through `onEnd` and do not stop the round.
+ */
 export class Round {
   readonly #components: RoundComponents
   readonly #options: AbortOptions
   readonly #startMs: number
   #isInterrupted = false
-  /** Most calls of the disk are synchronous. */
+  /** Yields to the event loop periodically, because most disk calls are synchronous. */
   readonly #turn = yieldEvery(200)
-  /** The first error that concerns no single item. */
+  /** The first error that affects the whole round rather than a single item. */
   #failure: { error: unknown } | undefined
 
   constructor(components: RoundComponents, options: AbortOptions) {
@@ -70,7 +104,10 @@ export class Round {
     this.#startMs = components.clock.monotonicMs()
   }
 
-  /** Finds the hashes of local files. Compares those that have one with their remote files. */
+  /**
+   * Hashes the local files that have no hash yet, and compares the others with their remote
+   * counterparts.
+   */
   async read(items: readonly SyncItem[]): Promise<void> {
     const { localActions } = this.#components
     for (const item of items) {
@@ -81,7 +118,10 @@ export class Round {
     if (this.#failure) throw this.#failure.error
   }
 
-  /** @returns the items of those conflicts in which the other side's file begins with all bytes of this side's */
+  /**
+   * Returns the items of those conflicts in which the other side's file is this side's file with
+   * data appended.
+   */
   async grown(conflicts: readonly SyncAction[]): Promise<SyncItem[]> {
     const grown: SyncItem[] = []
     for (const { item, side } of conflicts) {
@@ -93,7 +133,11 @@ export class Round {
     return grown
   }
 
-  /** @returns the actions without the evictions whose bytes were not found good on both sides, or not read in this round */
+  /**
+   * Verifies both copies of the files that are to be evicted.
+   * @returns the actions, without the evictions that failed verification or could not be checked
+   *   within this round
+   */
   async verified(actions: readonly SyncAction[]): Promise<SyncAction[]> {
     const evictions = actions.filter(({ type }) => type === 'evict')
     const unverified = new Set(evictions)
@@ -108,17 +152,21 @@ export class Round {
     return actions.filter((action) => !unverified.has(action))
   }
 
-  /** Says that something may have changed. {@link run} then returns soon, and large files travel on. */
+  /**
+   * Signals that something may have changed. {@link run} then returns soon, while large transfers
+   * continue in the background.
+   */
   interrupt(): void {
     this.#isInterrupted = true
     this.#components.transfers.wake()
   }
 
   /**
-   * If there is only large work, it returns when some of that has ended.
+   * Executes the actions. If the plan consists only of large files, it returns once some of them
+   * have finished.
    *
    * @param unread large local files to hash
-   * @throws if the cluster can't be reached. The errors of single items go to `onEnd`
+   * @throws if the cluster is unreachable. Errors of single items are passed to `onEnd` instead
    */
   async run(actions: readonly SyncAction[], unread: readonly SyncItem[]): Promise<void> {
     const { tree, transfers, batchSizes } = this.#components
@@ -143,7 +191,10 @@ export class Round {
     if (this.#failure) throw this.#failure.error
   }
 
-  /** Lets large files travel for as long as `other` runs. Without it, until another plan is due. */
+  /**
+   * Runs large transfers for as long as `other` is running or, without `other`, until it is time to
+   * plan again.
+   */
   async #beside(works: readonly LargeWork[], other: (() => Promise<void>) | undefined) {
     const { transfers, batchSizes } = this.#components
     if (this.#failure) return
@@ -164,7 +215,7 @@ export class Round {
     const travelling = transfers.run(works, runner, ({ running, waiting, ended }) => {
       if (other) return !isOtherDone && !this.#failure
       if (this.#isInterrupted || running + waiting === 0) return false
-      // On a line that has become faster, the waiting files may fit into batches.
+      // If the connection has become faster, the waiting files may now fit into batches.
       return ended === 0 || (waiting > 0 && !this.#isOver() && speed() < 2 * speedAtFirst)
     })
     const fail = (error: unknown) => {
@@ -178,13 +229,14 @@ export class Round {
     if (action === undefined) return await localActions.hash(item)
     const run = () =>
       action.side === 'local' ? localActions.run(action) : remoteActions.upload(action)
-    // Of other files, only a part may travel.
+    // Other transfers may send only part of the file, so they do not measure the speed.
     const showsSpeed = action.type === 'create' && sizeBytes <= SMALL_FILE_BYTES
     await (showsSpeed ? this.#components.batchSizes[action.side].measure(sizeBytes, run) : run())
   }
 
   async #runSmall(contents: readonly SyncAction[], removals: SyncAction[]): Promise<void> {
-    // Somebody may be waiting for an edit, and new files come by the thousand.
+    // Edits go first, because someone may be waiting for one, whereas new files arrive by the
+    // thousand.
     const rank = ({ type, side }: SyncAction) =>
       (type === 'update' ? 0 : 2) + (side === 'remote' ? 0 : 1)
     let begun = 0
@@ -194,10 +246,11 @@ export class Round {
         begun += batch.length
         return batch[0]!.side === 'remote' ? this.#send(batch) : this.#fetch(batch)
       },
-      // The first batch begins in any case, so that each round makes progress.
+      // Always start the first batch, so that every round makes progress.
       () => begun === 0 || !this.#isOver(),
     )
-    // A removal waits for a later round if a content that it may belong to has not travelled yet.
+    // Defer removals while files remain to be transferred, because a removed file's data may have
+    // moved into one of them.
     if (begun < contents.length) return
     const { tree } = this.#components
     const lengths = new Map(
@@ -228,7 +281,10 @@ export class Round {
     await this.#inBatches(others, (batch) => this.#send(batch))
   }
 
-  /** Cuts each batch just before it begins, by what is known about the line by then. A batch has only one side. */
+  /**
+   * Runs the actions in batches that each affect only one side. A batch is formed just before it
+   * starts, so that its size reflects the latest speed estimate.
+   */
   async #inBatches(
     actions: readonly SyncAction[],
     run: (batch: SyncAction[]) => Promise<void>,
@@ -283,7 +339,10 @@ export class Round {
     })
   }
 
-  /** A call for several items. If the cluster refuses it as a whole, that is the error of each of them. */
+  /**
+   * Runs a call that covers several items. If the cluster rejects the whole call, the error is
+   * reported for each item.
+   */
   async #call(batch: readonly SyncAction[], work: () => Promise<void>): Promise<void> {
     if (this.#failure) return
     try {
@@ -317,7 +376,7 @@ export class Round {
 
   #isFatal(error: unknown): boolean {
     if (this.#options.signal?.aborted) return true
-    // Errors of the system have a code too. Anything else is a fault of this program.
+    // System errors also have a code. Anything else is a bug in this program.
     if (!(error instanceof DpsError)) return (error as { code?: unknown }).code === undefined
     return (
       error.code === 'UNAUTHENTICATED' ||
@@ -333,7 +392,7 @@ export class Round {
   }
 }
 
-/** The bytes that the action transfers. */
+/** Returns the size, in bytes, of the file that an action transfers, or 0 if it transfers none. */
 function sizeOf(action: SyncAction): number {
   if (!isTransfer(action)) return 0
   const { item, side } = action
@@ -344,7 +403,10 @@ function sizeOfAll(actions: readonly SyncAction[]): number {
   return actions.reduce((sum, each) => sum + sizeOf(each), 0)
 }
 
-/** Leaves out the removals of files that may have been moved and changed: a large new file on their side has their name. */
+/**
+ * Filters out the removals of files that may have been moved and modified, as indicated by a large
+ * new file with the same name on the same side.
+ */
 function withoutPossibleMoves(
   tree: SyncTree,
   removals: SyncAction[],

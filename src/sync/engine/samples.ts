@@ -1,4 +1,4 @@
-/** Reads a few bytes of files on either side, for those who judge a change before it is synced. */
+/** Reads samples of files on either side, so that a change can be assessed before it is synced. */
 import { type AbortOptions, DpsError } from '../../base/index.js'
 import { isSameContent, type Side, type SyncItem, type SyncTree } from '../plan/index.js'
 import { remoteVersionOf } from './local-actions.js'
@@ -6,7 +6,7 @@ import { isOutdated, type LocalFolder } from './local-folder.js'
 import { stampOf } from './local-scan.js'
 import type { SyncRemote } from './ports.js'
 
-/** A file of up to this size is read whole. */
+/** Maximum size, in bytes, of a file that is sampled in full. */
 const WHOLE_BYTES = 256 * 1024
 const START_BYTES = 4096
 
@@ -17,8 +17,9 @@ export interface FileSamplesComponents {
 }
 
 /**
- * Each method returns undefined if the file can't be read. It throws if the cluster can't be reached, and with an error
- * for which `isOutdated` is true if the file has changed since its scan.
+ * Reads samples of local and remote files. Each method returns undefined if the file is unreadable.
+ * It throws if the cluster is unreachable, and throws an error for which `isOutdated` is true if
+ * the file has changed since it was scanned.
  */
 export class FileSamples {
   readonly #components: FileSamplesComponents
@@ -29,7 +30,10 @@ export class FileSamples {
     this.#options = options
   }
 
-  /** All bytes of a small file, or the first ones of a larger one. @param wholeBytes what counts as small */
+  /**
+   * Returns the whole content of a small file, or the first 4 KiB of a larger one.
+   * @param wholeBytes maximum size of a file that is read in full
+   */
   of(item: SyncItem, side: Side, wholeBytes = WHOLE_BYTES): Promise<Buffer | undefined> {
     const { tree, remote } = this.#components
     const entry = item[side]!
@@ -55,6 +59,7 @@ export class FileSamples {
     })
   }
 
+  /** Reads a byte range from an item's local file. */
   localRange(item: SyncItem, offset: number, length: number): Promise<Buffer | undefined> {
     const { tree, local } = this.#components
     return this.#unlessUnreadable(item, 'local', () =>

@@ -1,4 +1,7 @@
-/** What a pair keeps in its database: the tree, with one record for each item, and a few facts about the whole. */
+/**
+ * Loads and saves a pair's persistent state: the tree, with one record per item, and a few facts
+ * about the pair as a whole.
+ */
 import { crc32 } from 'node:zlib'
 import { AssertionError, FORMAT, otherFormat } from '../../base/index.js'
 import {
@@ -17,66 +20,89 @@ import type { ClusterPosition, DiskLayout, RecordStore } from './ports.js'
 
 const FACTS_KEY = 'facts'
 
-/** The layout at the last scan, with what the pair has learned about it. See `LayoutWatch`. */
+/**
+ * The storage layout at the last scan, along with what the pair has learned about it. See
+ * `LayoutWatch`.
+ */
 export interface KnownLayout extends DiskLayout {
-  /** Set once the size has changed by less than a disk. */
+  /** Set once the size has changed by an amount that is too small to be a disk. */
   fluctuates?: boolean
-  /** Set from the loss of a part until a full scan misses no file. */
+  /** Set when a disk may have been lost, and cleared once a full scan finds no missing files. */
   isSuspect?: boolean
-  /** Set from any change until a full scan finds no file that is older than the synced one. See `findRestoredFiles`. */
+  /**
+   * Set on any layout change, and cleared once a full scan finds no file that is older than its
+   * synced version. See `findRestoredFiles`.
+   */
   isNew?: boolean
 }
 
 export interface PairFacts {
   /** The marker of the local folder that the tree describes. */
   marker: string
-  /** See `FolderRevision`. 0 in a dry run before the first pass. */
+  /**
+   * Revision number of the last save; see `FolderRevision`. It is 0 in a dry run before the first
+   * pass.
+   */
   revision: number
   traits: DiskTraits
-  /** Missing until the first scan, and if only version 0.2.0 has synced the pair. */
+  /**
+   * The last known storage layout. Absent before the first scan, and if the pair has only been
+   * synced by version 0.2.0.
+   */
   layout?: KnownLayout
-  /** As in `PlanRules`, from the last merge. */
+  /** The value of `PlanRules.sharedIndex` that was recorded at the last merge. */
   sharedIndex?: number
-  /** The patterns of this computer at the last pass. */
+  /** This computer's own ignore patterns as of the last pass. */
   ignore?: readonly string[]
-  /** The text of `.dpsignore` at the last scan, in case its disk drops out. */
+  /** The text of `.dpsignore` at the last scan, kept in case its disk drops out. */
   patterns?: string
-  /** The last single file that went back to an earlier state. */
+  /**
+   * The last individual file that the user reverted to an earlier state, and when that was noticed.
+   */
   fetchedBack?: { key: number; atMs: number }
-  /** The latest position that the tree may depend on. */
+  /** The latest log position that the tree may depend on. */
   seen?: ClusterPosition
-  /** When a pass last saved the state, by the clock of this computer. */
+  /** Time at which a pass last saved the state, according to this computer's clock. */
   savedAtMs?: number
-  /** Begins the ids of the open question about a mass change. Each new question has another one. */
+  /**
+   * Id prefix of the open question about a mass change. Each new question gets a different prefix.
+   */
   asking?: string
-  /** For the latest decisions, by id: how many changes each has covered here. See `DecidedChanges.shows`. */
+  /**
+   * For each recent decision, the number of changes that it has covered on this computer. See
+   * `DecidedChanges.shows`.
+   */
   decided?: [id: string, used: number[]][]
   recentLosses: RecentLoss[]
-  /** The id of the last answer of the user that was carried out. */
+  /** Id of the last answer from the user that was applied. */
   answered?: string
 }
 
 interface FactsRecord extends PairFacts {
   format: number
   /**
-   * Differs after each write. It ends with `#` and the checksum of all records, unless version 0.2.0 has written it. That
-   * version would keep a separate field without updating it.
+   * A value that changes with every write. Unless it was written by version 0.2.0, it ends with `#`
+   * and the checksum of all records. The checksum is not a separate field, because that version
+   * would preserve such a field without updating it.
    */
   generation: string
   items: number
   nextKey: number
 }
 
-/** An entry: parent's key, name, kind, content, size, mode, time and CID. 0: none. 1: the one before it in the record. */
+/**
+ * A serialized entry: parent key, name, kind, content, size, mode, modification time and CID. 0
+ * means no entry, and 1 means the same as the preceding entry in the record.
+ */
 type EntryRecord = 0 | 1 | [number, string, number, string | null, number, number, number, string?]
 type ItemRecord = [
   id: number,
   version: number,
-  /** Rounded if it is large, as version 0.2.0 expects it. */
+  /** The inode number, rounded if it is large, because version 0.2.0 expects a plain number. */
   inode: number,
   diskMtimeMs: number,
   ctimeMs: number,
-  /** -1 unless it is a folder. */
+  /** Version at which the folder was last listed, or -1 if the item is not a folder. */
   listedVersion: number,
   base: EntryRecord,
   local: EntryRecord,
@@ -84,16 +110,19 @@ type ItemRecord = [
   earlier: readonly EarlierState[] | null,
   formerVersion: number | null,
   asked?: AskedLoss | null,
-  /** In decimal, if `inode` is rounded. */
+  /** The exact inode number in decimal, if `inode` is rounded. */
   exactInode?: string,
 ]
 const KINDS = ['file', 'symlink', 'folder'] as const
 
+/**
+ * The tree and facts of one pair, which are loaded from and incrementally saved to its database.
+ */
 export class PairState {
   readonly tree: SyncTree
   readonly facts: PairFacts
   #generation = ''
-  /** The sum of the items' checksums, as a 32-bit integer. */
+  /** Sum of the items' checksums, as a 32-bit integer. */
   #itemsChecksum = 0
 
   constructor(facts: PairFacts) {
@@ -102,7 +131,10 @@ export class PairState {
     this.tree = foldsCase || foldsUnicode ? new SyncTree(localKeyOf(facts.traits)) : new SyncTree()
   }
 
-  /** Undefined if the database is empty, or can't be trusted. @throws FAILED_PRECONDITION if it has another format */
+  /**
+   * Loads and validates the state. Returns undefined if the database is empty or corrupt.
+   * @throws FAILED_PRECONDITION if the database has an unsupported format
+   */
   static async load(store: RecordStore): Promise<PairState | undefined> {
     try {
       const record = await factsIn(store)
@@ -131,18 +163,28 @@ export class PairState {
     }
   }
 
-  /** Makes the next `load` return nothing. A crash can't leave a part that looks whole. */
+  /**
+   * Deletes the state, so that the next `load` returns undefined. The facts are deleted first, so a
+   * crash cannot leave a partial state that appears valid.
+   */
   static async erase(store: RecordStore): Promise<void> {
     await store.write([[FACTS_KEY, undefined]])
     await store.clear()
   }
 
-  /** False if another process has written to the database since this state was loaded or saved. */
+  /**
+   * Checks that no other process has written to the database since this state was loaded or saved.
+   */
   async isCurrent(store: RecordStore): Promise<boolean> {
     const text = await store.get(FACTS_KEY)
     return this.#generation !== '' && text?.includes(JSON.stringify(this.#generation)) === true
   }
 
+  /**
+   * Atomically writes the facts and all unsaved items.
+   * @param generation a unique id for this write, which lets {@link isCurrent} detect writes by
+   *   other processes
+   */
   async save(
     store: RecordStore,
     generation: string,
@@ -164,8 +206,8 @@ export class PairState {
   }
 
   /**
-   * Yields the records of one write, and adds the checksum to `facts`. If the write fails, its items stay unsaved, so the
-   * checksums are right again after the next one.
+   * Yields the records for one write, and adds the checksum to `facts`. If the write fails, its
+   * items remain unsaved, so the checksums are consistent again after the next write.
    */
   *#records(facts: FactsRecord): Generator<[string, string | undefined]> {
     const { tree } = this
@@ -183,8 +225,9 @@ export class PairState {
   }
 
   /**
-   * Appends the checksum of the facts and all items to the generation. LevelDB's own checksums are not enough, because a
-   * compaction gives a corrupt value a valid one, and they don't reveal a record that is missing or outdated.
+   * Returns the generation with the checksum of the facts and all items appended. LevelDB's own
+   * checksums are not enough, because compaction gives a corrupt value a valid checksum, and they
+   * do not reveal a missing or stale record.
    */
   #checksummed(facts: FactsRecord): string {
     const checksum = (this.#itemsChecksum + checksumOf(FACTS_KEY, JSON.stringify(facts))) >>> 0
@@ -192,7 +235,10 @@ export class PairState {
   }
 }
 
-/** Returns a signed 32-bit integer, which V8 stores without an allocation. Unlike ours, zlib's CRC-32 takes strings. */
+/**
+ * Returns the CRC-32 of a record as a signed 32-bit integer, which V8 stores without an allocation.
+ * It uses zlib's implementation because, unlike ours, that accepts strings.
+ */
 function checksumOf(key: string, text: string): number {
   return crc32(text, crc32(key)) | 0
 }
@@ -239,7 +285,7 @@ function entryRecord(entry: SyncEntry | undefined, before?: SyncEntry): EntryRec
   return record
 }
 
-/** @returns the sum of the items' checksums */
+/** Loads all item records into the tree, and returns the sum of their checksums. */
 async function readItems(tree: SyncTree, store: RecordStore): Promise<number> {
   let sum = 0
   const folders = new Map([[0, tree.root]])
@@ -284,7 +330,10 @@ async function readItems(tree: SyncTree, store: RecordStore): Promise<number> {
   return sum
 }
 
-/** Whether the folder of each item exists. This is the only check for a database that has no checksum yet. */
+/**
+ * Checks that every item is reachable from the root on both sides. This is the only integrity check
+ * for a database that has no checksum yet.
+ */
 function isConnected(tree: SyncTree): boolean {
   return SIDES.every((side) => {
     const absent = [...tree.unsettled].filter((item) => item[side] === undefined).length

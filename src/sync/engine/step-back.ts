@@ -1,4 +1,7 @@
-/** What a pair does when one of its parts was restored from a backup. See docs/decisions/0123-a-step-back-is-not-a-change.md. */
+/**
+ * Handles a pair whose local folder, database or cluster was restored from a backup. See
+ * docs/decisions/0123-a-step-back-is-not-a-change.md.
+ */
 import { MINUTE_MS } from '../../base/index.js'
 import {
   isEarlierState,
@@ -10,10 +13,16 @@ import {
 import type { Halt } from './report.js'
 import type { PairState } from './state.js'
 
-/** Files that go back within this time belong to one restore. */
+/**
+ * Files that revert to an earlier state within this time of each other are attributed to the same
+ * restore.
+ */
 const WINDOW_MS = 10 * MINUTE_MS
 
-/** Whether a changed local file has an older time than the synced version, or the time of an earlier one. */
+/**
+ * Checks whether a changed local file is older than its synced version, or has the modification
+ * time of an earlier version.
+ */
 export function mayBeOutdatedCopy(item: SyncItem): boolean {
   const { base, local } = item
   if (!base || local?.kind !== 'file' || isSameContent(local, base)) return false
@@ -21,10 +30,12 @@ export function mayBeOutdatedCopy(item: SyncItem): boolean {
 }
 
 /**
- * The local files that have an earlier state again, and would replace newer ones in the cluster. They show a restore
- * that has left out `.dps-sync`. One file alone is only noted in the facts: the user has fetched it back on purpose.
+ * Returns the local files that have reverted to an earlier state and would replace newer files in
+ * the cluster. They indicate a restore that did not include `.dps-sync`. A single such file is only
+ * recorded in the facts, on the assumption that the user restored it deliberately.
  *
- * After a change of the disks, one file is enough, and so is an older time: a disk may have returned with outdated copies.
+ * After a disk layout change, one file is enough, and so is an older modification time, because a
+ * disk may have come back with outdated copies.
  */
 export function findRestoredFiles(
   { tree, facts }: PairState,
@@ -48,10 +59,11 @@ export function findRestoredFiles(
 }
 
 /**
- * Forgets the bases and the remote side, so that the next pass removes and replaces nothing. Unless the local folder is
- * the part that went back, its files remember what they were synced with. That tells which side of a conflict is newer.
+ * Prepares a merge by dropping all bases and the remote side, so that the next pass removes and
+ * replaces nothing. Unless the local folder is what was restored, each file remembers the version
+ * that it was last synced with, which determines the newer side of a conflict.
  *
- * @param sharedIndex as in `PlanRules`
+ * @param sharedIndex see `PlanRules.sharedIndex`
  */
 export function prepareMerge({ tree, facts }: PairState, halt: Halt, sharedIndex: number): void {
   const mayBeNewer = halt.cause !== 'restored' || halt.part !== 'folder'
@@ -66,7 +78,8 @@ export function prepareMerge({ tree, facts }: PairState, halt: Halt, sharedIndex
   tree.forgetRemote()
   facts.sharedIndex = sharedIndex
   facts.recentLosses = []
-  // The user has not agreed to another cluster or remote folder.
+  // After a restore, keep the folder's id and the position, because the user has not agreed to a
+  // different cluster or remote folder.
   if (halt.cause === 'restored') tree.setVersion(tree.root, id, 0)
   else delete facts.seen
 }

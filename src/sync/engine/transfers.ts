@@ -1,79 +1,96 @@
 /**
- * The large files that travel, or are hashed, while a pass goes on with other work. See docs/decisions/0136.
+ * Transfers and hashes large files in the background while a pass continues with other work. See
+ * docs/decisions/0136.
  *
- * Two rules keep the tree right. A transfer changes the tree only in its turn, which never comes during a scan, a plan or
- * a save. And the engine ends a transfer before anything else changes its file, or a folder above it, in the tree.
+ * Two rules keep the tree consistent. First, a transfer changes the tree only when it is given its
+ * turn, which never happens during a scan, a plan or a save. Second, the engine ends a transfer
+ * before anything else changes its file, or one of its ancestors, in the tree.
  */
 import { type AbortOptions, childController, DpsError } from '../../base/index.js'
 import { SIDES, type SyncAction, type SyncItem, type SyncPlan } from '../plan/index.js'
 
-/** For each direction and class of size. */
+/** Maximum number of concurrent transfers per direction and size class. */
 const LARGE_FILES_AT_ONCE = 2
-/** The files of a class differ in size by less than this factor. So no file waits for a much larger one, nor for a stream of smaller ones. */
+/**
+ * Ratio between the bounds of a size class. Each class has its own queue, so a file never waits
+ * behind a much larger file or a stream of smaller ones.
+ */
 const CLASS_FACTOR = 16
 
 export interface LargeWork {
   item: SyncItem
-  /** Undefined: the local file is only hashed. */
+  /** The action to execute, or undefined if the local file is only hashed. */
   action: SyncAction | undefined
   sizeBytes: number
 }
 
 export interface TransferScope {
   signal: AbortSignal
-  /** Resolves when the transfer may change the tree. It must then end without much delay. */
+  /** Resolves when the transfer may change the tree. The transfer must then finish promptly. */
   inTurn(): Promise<void>
   onBytes(bytes: number): void
 }
 
 export interface TransferRunner {
   begin(work: LargeWork, scope: TransferScope): Promise<void>
-  /** Called in the turn of the transfer, unless the engine has broken it off. What it throws ends the pass. */
+  /**
+   * Called during the transfer's turn when it has finished, unless the engine cancelled it. An
+   * exception thrown here ends the pass.
+   */
   onEnd(work: LargeWork, error?: unknown): void
 }
 
 interface Transfer extends LargeWork {
   lane: string
-  /** The item and the folders above it, on both sides. */
+  /** The item and its ancestors on both sides. */
   chain: Set<SyncItem>
   doneBytes: number
-  /** True if it waits for its turn. */
+  /** True if the transfer is waiting for its turn to change the tree. */
   isReady: boolean
-  /** True if a scan has seen the local file change, and has left that to a later scan. */
+  /** True if a scan saw the local file change and deferred that change to a later scan. */
   hasChanged: boolean
   abort(): void
-  /** Gives it its turn, and waits for its end. */
+  /** Gives the transfer its turn, and waits for it to finish. */
   finish(): Promise<void>
 }
 
 const BROKEN_OFF = new DpsError('ABORTED', 'the file or its folder has changed meanwhile')
 
+/**
+ * Schedules the background transfers of one pass, and controls when each of them may change the
+ * tree.
+ */
 export class Transfers {
   readonly #running = new Map<SyncItem, Transfer>()
   readonly #onChanged: (item: SyncItem) => void
   readonly #options: AbortOptions
   #wake = () => {}
 
-  /** @param onChanged called after a transfer for which {@link defersChange} has returned true */
+  /**
+   * Creates an empty set of transfers.
+   * @param onChanged called after a transfer for which {@link defersChange} has returned true
+   */
   constructor(onChanged: (item: SyncItem) => void, options: AbortOptions) {
     this.#onChanged = onChanged
     this.#options = options
   }
 
+  /** Checks whether a transfer is running for the item. */
   has(item: SyncItem): boolean {
     return this.#running.has(item)
   }
 
-  /** Of the running ones. */
+  /** Total number of bytes that the running transfers have processed so far. */
   get doneBytes(): number {
     return [...this.#running.values()].reduce((sum, { doneBytes }) => sum + doneBytes, 0)
   }
 
   /**
-   * Begins the works as places become free, the smallest first, and gives finished transfers their turn. Transfers go on
-   * after it has returned.
+   * Starts the given transfers as slots become free, smallest first, and gives finished transfers
+   * their turn. Running transfers continue after this method returns.
    *
-   * @param goesOn is asked after each end of a transfer, and after {@link wake}
+   * @param goesOn decides whether to keep scheduling. It is called whenever a transfer finishes,
+   *   and after {@link wake}
    */
   async run(
     works: readonly LargeWork[],
@@ -105,11 +122,15 @@ export class Transfers {
     }
   }
 
+  /** Wakes {@link run}, so that it evaluates its `goesOn` condition again. */
   wake(): void {
     this.#wake()
   }
 
-  /** Whether a scan must leave a change of this file's bytes to a later scan. The reader of the file notices it by itself. */
+  /**
+   * Checks whether a scan must defer a change to this file because a transfer is running, and if
+   * so, notes the change. The transfer detects the change itself when it reads the file.
+   */
   defersChange(item: SyncItem): boolean {
     const transfer = this.#running.get(item)
     if (transfer) transfer.hasChanged = true
@@ -117,9 +138,11 @@ export class Transfers {
   }
 
   /**
-   * Ends the transfers at or below the items that a scan is about to change, and downloads that would replace an edit.
+   * Ends the transfers at or below the items that a scan is about to change, and the downloads that
+   * would overwrite a local edit.
    *
-   * @returns whether there were any. The tree may have changed then, so the scan must look again
+   * @returns whether any transfer was ended. If so, the tree may have changed and the scan must be
+   *   repeated
    */
   endBeforeScan(changes: (item: SyncItem) => boolean): Promise<boolean> {
     return this.#end(
@@ -128,12 +151,18 @@ export class Transfers {
     )
   }
 
-  /** Whether the corrections of a plan concern a transfer. They must wait for {@link endUnplanned} then. */
+  /**
+   * Checks whether a plan's corrections affect a running transfer. If so, they must wait for
+   * {@link endUnplanned}.
+   */
   hinders(plan: SyncPlan): boolean {
     return this.#where((transfer) => isCorrected(transfer, plan)).length > 0
   }
 
-  /** Ends the transfers that the plan no longer has, or whose path it changes. @returns like {@link endBeforeScan} */
+  /**
+   * Ends the transfers that are no longer in the plan, or whose path the plan changes.
+   * @returns whether any transfer was ended, as in {@link endBeforeScan}
+   */
   endUnplanned(plan: SyncPlan): Promise<boolean> {
     return this.#end((transfer) => {
       if (plan.corrections.length > 0) return isCorrected(transfer, plan)
@@ -145,7 +174,10 @@ export class Transfers {
     })
   }
 
-  /** Never rejects: a transfer that has failed is planned again. */
+  /**
+   * Ends all transfers and waits for them. Never rejects, because a failed transfer is simply
+   * planned again.
+   */
   async endAll(): Promise<void> {
     while (this.#running.size > 0) await this.#end(() => true).catch(() => {})
   }
@@ -153,7 +185,8 @@ export class Transfers {
   async #end(isWanted: (transfer: Transfer) => boolean): Promise<boolean> {
     const ending = this.#where(isWanted)
     for (const { action, doneBytes, sizeBytes, abort } of ending) {
-      // The cluster may have stored an upload whose bytes are all on their way. Only its answer tells.
+      // Do not abort an upload that has sent all of its data. The cluster may have stored it, and
+      // only the response will tell.
       if (action?.side !== 'remote' || doneBytes < sizeBytes) abort()
     }
     for (const transfer of ending) await transfer.finish()

@@ -1,19 +1,31 @@
-/** What the engine knows about items beside their states. It is kept in memory only: a restart tries everything again. */
+/**
+ * Tracks the items that the engine is waiting on because they have failed, are missing, or are
+ * being written. This is kept only in memory, so a restart retries everything.
+ */
 import { MINUTE_MS, type MonotonicClock } from '../../base/index.js'
 import type { Side, SyncEntry, SyncItem, SyncTree } from '../plan/index.js'
 import { isOutdated, reasonOf, STILL_OPEN } from './local-folder.js'
 
-/** An item that wasn't as expected is looked at and tried again at once, this often. */
+/**
+ * Maximum number of immediate attempts per pass for an item that keeps changing. The item is
+ * rescanned between attempts.
+ */
 const ATTEMPTS_MAX = 3
-/** The time until a failed item is tried again doubles from the first value to the second. */
+/** Initial retry delay for a failed item. It doubles with each failure, up to `RETRY_MAX_MS`. */
 const RETRY_MIN_MS = 5_000
 const RETRY_MAX_MS = 10 * MINUTE_MS
-/** No event tells that a program has closed a file. */
+/**
+ * Maximum retry delay for a file that is open in another program. It is short because no event
+ * reports that a file was closed.
+ */
 const OPEN_RETRY_MAX_MS = 20_000
 
-/** A file that never comes to rest is a problem after this time, so that a pass doesn't wait for it. */
+/**
+ * Time after which a file that is continuously modified is reported as a problem, so that the pass
+ * stops waiting for it.
+ */
 const BUSY_MS = 10_000
-/** A file that grows without a pause is synced after `BUSY_MS`, and then this often. */
+/** Interval at which a continuously growing file is synced, after the initial wait of `BUSY_MS`. */
 const GROWING_MS = MINUTE_MS
 
 interface Failure {
@@ -24,18 +36,24 @@ interface Failure {
   remote: SyncEntry | undefined
 }
 
-/** Items that have failed. They are left alone for a while, so that they don't hold up the others. */
+/**
+ * Tracks failed items and holds them back with exponential backoff, so that they do not delay other
+ * items.
+ */
 export class FailedItems {
   readonly #clock: MonotonicClock
   readonly #failures = new Map<SyncItem, Failure>()
-  /** In this pass. */
+  /** Number of failed attempts per item in the current pass. */
   readonly #attempts = new Map<SyncItem, number>()
 
   constructor(clock: MonotonicClock) {
     this.#clock = clock
   }
 
-  /** Makes the failed items that have changed, or whose time has come, due again. */
+  /**
+   * Starts a new pass, and releases the failed items that have changed or whose retry delay has
+   * elapsed.
+   */
   beginPass(tree: SyncTree): void {
     this.#attempts.clear()
     for (const [item, failure] of this.#failures) {
@@ -45,6 +63,10 @@ export class FailedItems {
     }
   }
 
+  /**
+   * Records a failure and holds the item back. An item that has merely changed since its scan first
+   * gets a few immediate retries.
+   */
   add(item: SyncItem, error: unknown): void {
     const attempts = (this.#attempts.get(item) ?? 0) + 1
     this.#attempts.set(item, attempts)
@@ -62,15 +84,20 @@ export class FailedItems {
     })
   }
 
+  /** Clears an item's failure and resets its backoff. */
   delete(item: SyncItem): void {
     this.#failures.delete(item)
   }
 
+  /** Checks whether an item is being held back after a failure. */
   isHeld(item: SyncItem): boolean {
     return Boolean(this.#failures.get(item)?.untilMs)
   }
 
-  /** The items that are held, and the milliseconds until each is tried again. */
+  /**
+   * Returns the held items, each with the reason for its failure and the milliseconds until its
+   * retry.
+   */
   list(): { item: SyncItem; reason: string; retryInMs: number }[] {
     const nowMs = this.#clock.monotonicMs()
     return [...this.#failures].flatMap(([item, { reason, untilMs }]) =>
@@ -79,22 +106,31 @@ export class FailedItems {
   }
 }
 
-/** Items that are missing on one side. A scan can miss an item that moves, so only a later one shows that it is gone. */
+/**
+ * Tracks the items that are missing on one side. A scan can miss an item that is being moved, so a
+ * later scan must confirm that it is gone.
+ */
 export class MissingItems {
   readonly #side: Side
   readonly #waitMs: number
   readonly #clock: MonotonicClock
-  /** Since when each is missing. Undefined if it is surely gone. */
+  /** Time at which each item was first found missing, or undefined once it is confirmed gone. */
   #since = new Map<SyncItem, number | undefined>()
 
-  /** @param waitMs the least time between the two scans */
+  /**
+   * Creates a tracker for one side.
+   * @param waitMs minimum time between the scan that misses an item and the scan that confirms it
+   */
   constructor(side: Side, waitMs: number, clock: MonotonicClock) {
     this.#side = side
     this.#waitMs = waitMs
     this.#clock = clock
   }
 
-  /** Call it after each scan. @param isProof whether the scan would have found an item that had moved before it began */
+  /**
+   * Updates the missing items from the tree. Call it after each scan.
+   * @param isProof whether the scan would have found an item that was moved before the scan started
+   */
   update({ unsettled }: SyncTree, isProof: boolean): void {
     const nowMs = this.#clock.monotonicMs()
     const before = this.#since
@@ -108,16 +144,22 @@ export class MissingItems {
     }
   }
 
-  /** The items that the next scan must look for again. */
+  /**
+   * Returns the missing items that are not confirmed yet, which the next scan must look for again.
+   */
   unsure(): SyncItem[] {
     return [...this.#since.keys()].filter((item) => !this.isSure(item))
   }
 
+  /** Checks whether a later scan has confirmed that the item is gone. */
   isSure(item: SyncItem): boolean {
     return this.#since.has(item) && this.#since.get(item) === undefined
   }
 
-  /** Milliseconds until a scan can decide about the next item. Undefined if there is nothing to decide. */
+  /**
+   * Returns the milliseconds until a scan can confirm the next missing item, or undefined if there
+   * is nothing to confirm.
+   */
   dueInMs(): number | undefined {
     let firstMs: number | undefined
     for (const [item, sinceMs] of this.#since) {
@@ -129,21 +171,26 @@ export class MissingItems {
   }
 }
 
-/** Local files that can't be read yet, because they are being written. */
+/** Tracks local files that cannot be read yet because they are being written. */
 export class BusyItems {
   readonly #clock: MonotonicClock
-  /** Since when no plan has found each of them quiet. */
+  /** Time since which every plan has found each file recently modified. */
   readonly #since = new Map<SyncItem, number>()
-  /** The size of each one when it became busy. */
+  /** Size of each file when it became busy. */
   readonly #sizes = new WeakMap<SyncItem, number>()
-  /** The last state in which each one was synced although it was growing. */
+  /**
+   * The entry and time at which each file was last released for syncing while it was still growing.
+   */
   readonly #released = new WeakMap<SyncItem, { entry: SyncEntry | undefined; atMs: number }>()
 
   constructor(clock: MonotonicClock) {
     this.#clock = clock
   }
 
-  /** @returns whether it is worth waiting for */
+  /**
+   * Marks a file as being written.
+   * @returns whether the pass should still wait for the file to settle
+   */
   add(item: SyncItem): boolean {
     const nowMs = this.#clock.monotonicMs()
     if (!this.#since.has(item)) {
@@ -153,7 +200,10 @@ export class BusyItems {
     return nowMs - this.#since.get(item)! < BUSY_MS
   }
 
-  /** Whether a file that is not worth waiting for has grown, and is synced now as it is. */
+  /**
+   * Decides whether a file that has not settled should be synced as it is. That is the case if it
+   * has grown, at most once per `GROWING_MS`.
+   */
   releases(item: SyncItem): boolean {
     if (this.#released.get(item)?.entry === item.local) return true
     if (this.#wasReleasedLately(item) || item.local!.sizeBytes <= this.#sizes.get(item)!)
@@ -166,11 +216,15 @@ export class BusyItems {
     return this.#clock.monotonicMs() - (this.#released.get(item)?.atMs ?? -Infinity) < GROWING_MS
   }
 
+  /** Stops tracking a file that is no longer being written. */
   delete(item: SyncItem): void {
     this.#since.delete(item)
   }
 
-  /** The items that are not worth waiting for, as {@link FailedItems.list} has them. */
+  /**
+   * Returns the files that have been busy for too long to wait for, in the same form as
+   * {@link FailedItems.list}.
+   */
   list(): { item: SyncItem; reason: string; retryInMs: number }[] {
     for (const item of this.#since.keys())
       if (!item.local || item.local.content !== undefined) this.#since.delete(item)

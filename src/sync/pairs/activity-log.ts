@@ -1,4 +1,7 @@
-/** What a pair has done lately, as JSON lines in two files of its state folder. docs/internals/formats.md describes them. */
+/**
+ * Stores a pair's recent activity as JSON lines in two rotating files in its state folder. See
+ * docs/internals/formats.md.
+ */
 import { appendFileSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { renamePathSync } from '../../base/index.js'
@@ -6,7 +9,10 @@ import type { PlannedStep, SyncProblem } from '../engine/index.js'
 import type { PairFiles } from './pair-files.js'
 import type { SyncStatus } from './status.js'
 
-/** A file of this size replaces the older one. It has about 10,000 changes. */
+/**
+ * Size, in bytes, at which the log is rotated and replaces the older file. This is about 10,000
+ * changes.
+ */
 const FILE_BYTES = 1024 * 1024
 const BATCH_LINES = 100
 
@@ -16,6 +22,7 @@ export type SyncActivity = { atMs: number } & (
   | ({ event: 'state' } & Pick<SyncStatus, 'state' | 'message'>)
 )
 
+/** A size-limited log of the changes, problems and state transitions of one pair. */
 export class ActivityLog {
   readonly #path: string
   #lines: string[] = []
@@ -24,14 +31,17 @@ export class ActivityLog {
     this.#path = join(files.stateFolder(id), 'activity.jsonl')
   }
 
-  /** It is written at the latest by {@link flush}. */
+  /** Appends an event to a buffer, which is written when it is full or on {@link flush}. */
   add(activity: SyncActivity): void {
-    // The line before may be incomplete.
+    // Start with a newline, because the previous line may be incomplete.
     this.#lines.push(`\n${JSON.stringify(activity)}`)
     if (this.#lines.length >= BATCH_LINES) this.flush()
   }
 
-  /** Adds new problems, and the beginning and the end of a state in which nothing is synced. */
+  /**
+   * Logs the new problems in a status, and any transition into or out of a state in which sync is
+   * waiting.
+   */
   addStatus(before: SyncStatus, now: SyncStatus, atMs: number): void {
     const { state, message } = now
     const isWaiting = (each: SyncStatus) => ['offline', 'asking', 'stopped'].includes(each.state)
@@ -43,18 +53,21 @@ export class ActivityLog {
       if (!known.has(problem.path)) this.add({ atMs, event: 'problem', ...problem })
   }
 
-  /** Never throws: if the disk is full, the lines are dropped. */
+  /**
+   * Writes the buffered events and rotates the log if necessary. Never throws; if the disk is full,
+   * the events are dropped.
+   */
   flush(): void {
     if (this.#lines.length === 0) return
     try {
       appendFileSync(this.#path, this.#lines.splice(0).join(''), { mode: 0o600 })
       if (statSync(this.#path).size >= FILE_BYTES) renamePathSync(this.#path, `${this.#path}.1`)
     } catch {
-      // Sync goes on without its log.
+      // Sync continues without its log.
     }
   }
 
-  /** The oldest first, without damaged lines. */
+  /** Returns all logged events, oldest first, skipping corrupt lines. */
   read(): SyncActivity[] {
     return [`${this.#path}.1`, this.#path].flatMap(linesOf).flatMap(activityIn)
   }

@@ -1,4 +1,7 @@
-/** Shows a desktop notification by the system's own command. The text may contain hostile file names. */
+/**
+ * Shows desktop notifications using the system's own command. The text is untrusted, because it may
+ * contain malicious file names.
+ */
 import { execFile } from 'node:child_process'
 import type { AbortOptions } from '../../base/index.js'
 
@@ -10,7 +13,10 @@ export interface DesktopNotification {
 const LINE_CHARS_MAX = 200
 const TIMEOUT_MS = 15_000
 
-/** Windows shows toasts only of programs that it knows. This is the id of PowerShell. */
+/**
+ * Application id of PowerShell, which is used because Windows only shows toasts from registered
+ * programs.
+ */
 const WINDOWS_APP =
   '{1AC14E77-02E7-4E5D-B744-2EB1AE5198B7}\\WindowsPowerShell\\v1.0\\powershell.exe'
 const WINDOWS_SCRIPT = [
@@ -22,7 +28,10 @@ const WINDOWS_SCRIPT = [
   `$manager::CreateToastNotifier('${WINDOWS_APP}').Show([Windows.UI.Notifications.ToastNotification]::new($toast))`,
 ].join('; ')
 
-/** The text is never part of a script, an option or markup. */
+/**
+ * Returns the command that shows a notification on the given platform. The text is passed so that
+ * it cannot be interpreted as a script, an option or markup.
+ */
 export function notificationCommand(
   { title, lines }: DesktopNotification,
   platform: NodeJS.Platform,
@@ -41,13 +50,16 @@ export function notificationCommand(
       env: { DPS_TOAST_TITLE: title, DPS_TOAST_BODY: body },
     }
   }
-  // notify-send expands backslashes in the body, and the desktop reads it as markup.
+  // notify-send expands backslashes in the body, and the desktop interprets the body as markup.
   const escapes: Record<string, string> = { '&': '&amp;', '<': '&lt;', '>': '&gt;', '\\': '\\\\' }
   const escaped = body.replace(/[&<>\\]/g, (char) => escapes[char]!)
   return { program: 'notify-send', args: ['--app-name=dps-node', '--', title, escaped] }
 }
 
-/** @returns false if it was not shown, as on a computer without a desktop. Never rejects */
+/**
+ * Shows a desktop notification. Never rejects.
+ * @returns false if it could not be shown, for example on a computer without a desktop
+ */
 export function notifyDesktop(
   notification: DesktopNotification,
   { signal }: AbortOptions = {},
@@ -64,7 +76,10 @@ export function notifyDesktop(
   }).catch(() => false)
 }
 
-/** Without the characters that could begin a line or turn the text around. */
+/**
+ * Truncates a line, and replaces the control characters that could start a new line or change the
+ * text direction.
+ */
 function plainLine(line: string): string {
   const chars = [...line.replace(/[\p{Cc}\p{Cs}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu, '?')]
   return chars.length > LINE_CHARS_MAX

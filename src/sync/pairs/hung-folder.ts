@@ -1,15 +1,19 @@
 import { spawn } from 'node:child_process'
 import { type AbortOptions, asNodeFlags, DpsError, raceSignal } from '../../base/index.js'
 
-/** Enough for a network drive that has slept. */
+/**
+ * How long to wait for the file system to respond. This is long enough for a sleeping network drive
+ * to wake up.
+ */
 const ANSWER_MS = 10_000
 const PROBE = `console.log(); try { require('node:fs').statfsSync(process.argv[1]) } catch {}`
 
 /**
- * For a command that is about to use a local folder. Another process asks the file system, because this one could neither
- * cancel the call nor end. A missing folder answers too.
+ * Checks that a local folder's file system responds, before a command uses it. The probe runs in a
+ * child process, because this process could neither cancel a hung call nor exit. A missing folder
+ * counts as responding.
  *
- * @throws FAILED_PRECONDITION if it hangs
+ * @throws FAILED_PRECONDITION if the file system hangs
  */
 export async function expectAnswer(local: string, { signal }: AbortOptions): Promise<void> {
   const child = spawn(process.execPath, [...asNodeFlags(), '-e', PROBE, local], {

@@ -1,4 +1,7 @@
-/** The pairs of one data directory: their settings and states in files, single passes, and syncing all the time. */
+/**
+ * Manages the sync pairs of one data directory: their settings and status files, one-off passes,
+ * and continuous syncing.
+ */
 export { ActivityLog, type SyncActivity } from './activity-log.js'
 export { expectAnswer } from './hung-folder.js'
 export { claimFolder, releaseFolder } from './local-state.js'

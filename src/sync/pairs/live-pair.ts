@@ -1,4 +1,7 @@
-/** Decides when a pair gets its passes: after hints from both sides, after a sleep, after errors, and regularly. */
+/**
+ * Schedules a pair's passes: after change events on either side, after the computer wakes from
+ * sleep, after errors, and periodically.
+ */
 import { isDeepStrictEqual } from 'node:util'
 import { delay, MINUTE_MS, PacedWorker, systemTime, withDeadline } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
@@ -14,28 +17,49 @@ import type { SyncPair } from './pair-files.js'
 import { PairSync, type PairSyncComponents } from './pair-sync.js'
 import { isAtRest, type SyncStatus } from './status.js'
 
-/** A pass begins this long after a local event. The file is then quiet, and the events of a save share one pass. */
+/**
+ * Delay between a local event and the next pass. It lets the file settle, and batches the events of
+ * one save into one pass.
+ */
 const LOCAL_WAIT_MS = 300
-/** The wait grows to this while passes find nothing to do, as beside a file that is written all the time. */
+/**
+ * Upper limit of the delay after a local event. The delay grows while passes make no progress, for
+ * example because a file is being written continuously.
+ */
 const LOCAL_WAIT_MAX_MS = 2_000
 const REMOTE_WAIT_MS = 20
-/** Time between two scans of the whole folder, with and without a watcher that works. */
+/**
+ * Interval between full scans while the watcher works. `UNWATCHED_SCAN_EVERY_MS` applies if it has
+ * failed.
+ */
 const SCAN_EVERY_MS = 15 * MINUTE_MS
 const UNWATCHED_SCAN_EVERY_MS = MINUTE_MS
 const RETRY_MAX_MS = MINUTE_MS
 const RECONNECT_MAX_MS = 15_000
-/** A check waits this long for the drive, and for the pass over the latest changes. */
+/**
+ * How long a health check waits for the drive to respond and for the latest changes to be synced.
+ */
 const CHECK_MS = 2_000
 const BUSY_EVERY_MS = 1_000
-/** No event announces that a disk has returned. */
+/**
+ * Interval at which the disk layout is polled while a disk may be missing, because no event reports
+ * that a disk is back.
+ */
 const LAYOUT_POLL_MS = 2_000
 
 export interface LivePairComponents extends PairSyncComponents {
   log: Log
-  /** Called each second while the local folder is being read, also if that blocks the event loop. */
+  /**
+   * Called once per second while the local folder is being read, even if the reading blocks the
+   * event loop.
+   */
   onBusy(): void
 }
 
+/**
+ * Keeps one pair synced continuously, by watching the local folder and following the drive's change
+ * feed.
+ */
 export class LivePair {
   readonly pair: SyncPair
   readonly #sync: PairSync
@@ -47,16 +71,25 @@ export class LivePair {
   readonly #components: LivePairComponents
   readonly #log: Log
   #isFollowing = false
-  /** The numbers of hints: all, those before the latest look, and those before the last look of a finished pass. */
+  /**
+   * Counters of change hints: all received, those received before the latest scan, and those
+   * covered by a finished pass.
+   */
   readonly #hints = { given: 0, seen: 0, done: 0 }
-  /** By the clock on the wall, which goes on during a sleep. 0: a scan is due. */
+  /**
+   * Time of the last full scan, or 0 if one is due. It uses the wall clock, which keeps running
+   * while the computer sleeps.
+   */
   #scannedAtMs = 0
   #markerStamp = ''
-  /** The layout at the last poll. Undefined unless the pair asks about a missing disk. */
+  /** The disk layout at the last poll. Set only while the pair is asking about a missing disk. */
   #polledLayout: DiskLayout | undefined
   #said = ''
   #localWaitMs = LOCAL_WAIT_MS
-  /** When the events so far should be looked at, by `performance.now`. For a pass that is running. */
+  /**
+   * Time, by `performance.now`, at which a running pass should rescan to pick up the events
+   * received so far.
+   */
   #lookAtMs = Infinity
 
   constructor(components: LivePairComponents, pair: SyncPair) {
@@ -96,6 +129,10 @@ export class LivePair {
     })
   }
 
+  /**
+   * Starts syncing in the background. The pair is not reported as synced until the first pass has
+   * finished.
+   */
   start(): void {
     this.#sync.doubt()
     this.#worker.start()
@@ -103,19 +140,25 @@ export class LivePair {
     this.#layoutPoll.start()
   }
 
+  /** Stops syncing, waits for the current pass to end, and closes the file system watches. */
   async stop(): Promise<void> {
     await Promise.all([this.#layoutPoll.stop(), this.#feed.stop(), this.#worker.stop()])
     this.#watcher.clear()
   }
 
-  /** Says that something may have changed in the cluster, or that the user has answered. */
+  /**
+   * Schedules a pass soon, because something may have changed in the cluster or the user has
+   * answered a question.
+   */
   wake(): void {
     this.#lookWithin(REMOTE_WAIT_MS)
   }
 
   /**
-   * Notices what no event tells: a disk that has come or gone, a sleep, a node that is silent or has no quorum. Afterwards the
-   * status is at rest only if all known changes are synced. It never ends while the local folder hangs, and never rejects.
+   * Checks for conditions that no event reports: a disk that was mounted or unmounted, a sleep of
+   * this computer, or a node that is unresponsive or has no quorum. Afterwards, the status is
+   * `synced` or `incomplete` only if all known changes have been synced. Never rejects, and does
+   * not resolve while the local folder hangs.
    */
   async check(): Promise<void> {
     await this.#disk.answers()
@@ -124,7 +167,7 @@ export class LivePair {
     if (!isAtRest(this.#components.files.readStatus(this.pair.id))) return
     const endMs = performance.now() + CHECK_MS
     const isConnected = await this.#isConnected()
-    // Events that wait in the system's queue are hints afterwards.
+    // Let the events that are queued in the system be delivered as hints.
     await systemTime.timers.settle()
     const { given } = this.#hints
     while (this.#hints.done < given && performance.now() < endMs) await delay(REMOTE_WAIT_MS)
@@ -143,7 +186,10 @@ export class LivePair {
     return this.#isFollowing
   }
 
-  /** Wakes the pair when its remote folder changes. The first answer is a reset, so it catches up after a time offline. */
+  /**
+   * Follows the drive's change feed, and wakes the pair when its remote folder changes. The first
+   * response is a reset, so the pair catches up after being offline.
+   */
   async #follow(signal: AbortSignal): Promise<number> {
     const feed = this.#components.client.namespace.followChanges({}, { signal })
     const concerns = (path: string) => path !== '' && overlap(path, this.pair.remote)
@@ -158,15 +204,15 @@ export class LivePair {
     }
     this.#isFollowing = false
     if (signal.aborted) return 0
-    // The pass finds out whether it is offline now.
+    // The next pass determines whether the pair is now offline.
     this.#sync.doubt()
     this.wake()
     return 1_000
   }
 
   /**
-   * Wakes the pair when the layout changes during a question about a missing disk. It reads the status from its file,
-   * because `sync run` in another process may have raised the question.
+   * Wakes the pair if the disk layout changes while it is asking about a missing disk. The status
+   * is read from its file, because `sync run` in another process may have raised the question.
    */
   #pollLayout(): number | undefined {
     const isAsking = asksAboutDisk(this.#components.files.readStatus(this.pair.id))
@@ -205,7 +251,7 @@ export class LivePair {
     const isFull = this.#untilScanMs() === 0
     if (isFull) {
       this.#scannedAtMs = Date.now()
-      // After lost events, watches may belong to folders that are elsewhere now.
+      // If events were lost, some watches may belong to folders that have since moved.
       this.#watcher.clear()
     }
     return { isFull }
@@ -244,7 +290,10 @@ export class LivePair {
     }
   }
 
-  /** Logs what the user must know, once. */
+  /**
+   * Logs a warning if the status needs the user's attention, without repeating the previous
+   * warning.
+   */
   #say({ state, message, problemCount }: SyncStatus): void {
     if (state === 'syncing') return
     const problems = problemCount > 0 ? `not synced: ${problemCount} of its entries` : ''
@@ -258,7 +307,7 @@ function asksAboutDisk({ halt }: SyncStatus): boolean {
   return halt?.cause === 'mass-change' && halt.hasDiskChanged === true
 }
 
-/** Whether one of two paths of the drive is at or below the other. */
+/** Checks whether two paths in the drive are equal, or one contains the other. */
 function overlap(a: string, b: string): boolean {
   const [shorter, longer] = a.length < b.length ? [a, b] : [b, a]
   return shorter === '/' || longer === shorter || longer.startsWith(`${shorter}/`)

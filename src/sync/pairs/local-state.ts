@@ -1,4 +1,4 @@
-/** Creates and removes `.dps-sync` in the local folder of a pair. */
+/** Creates and removes the `.dps-sync` folder inside a pair's local folder. */
 import { mkdirSync } from 'node:fs'
 import { rm, rmdir } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -22,7 +22,7 @@ type LocalSide = Pick<SyncPair, 'id' | 'local'>
 /**
  * Creates the local folder if necessary, and writes the pair's marker into it.
  *
- * @returns whether the folder had a marker already
+ * @returns whether the folder already had a marker
  */
 export async function claimFolder({ id, local }: LocalSide): Promise<boolean> {
   mkdirSync(local, { recursive: true })
@@ -32,12 +32,16 @@ export async function claimFolder({ id, local }: LocalSide): Promise<boolean> {
   return before !== ''
 }
 
-/** Takes away the marker, if it is that of the pair. @returns the path of the trash if that has files, which stay */
+/**
+ * Removes the marker and the other sync state from the local folder, if the marker belongs to this
+ * pair. Files in the trash are kept.
+ * @returns the path of the trash, if it is not empty
+ */
 export async function releaseFolder({ id, local }: LocalSide): Promise<string | undefined> {
   const folder = new LocalFolder(new FolderDisk(local), systemClock)
   const marker = await folder.marker().catch(() => '')
   if (!marker.startsWith(id)) return undefined
-  // The user's own patterns stay, so that a later pair asks before it uploads what they have ignored.
+  // Keep the user's own patterns, so that a future pair asks before uploading what they ignored.
   const former = await folder.text(FORMER_FILE).catch(() => undefined)
   if (former?.split('\n').every((line) => NAS_PATTERNS.includes(line)))
     await rm(join(local, FORMER_FILE))

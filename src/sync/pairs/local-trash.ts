@@ -1,6 +1,7 @@
 /**
- * Keeps the local trash of a pair within its bounds. Files stay for 30 days. One goes sooner only if the drive is known to
- * have got its bytes: see docs/decisions/0130-everything-that-grows-has-a-bound.md.
+ * Limits the size of a pair's local trash. Files are kept for 30 days, and a file is deleted sooner
+ * only if the drive is known to have received its content. See
+ * docs/decisions/0130-everything-that-grows-has-a-bound.md.
  */
 import { mkdir, rm } from 'node:fs/promises'
 import { dirname, join, posix } from 'node:path'
@@ -28,20 +29,32 @@ import {
 import { isRealFolder, TrashReceipts } from './trash-receipts.js'
 
 const KEPT_MS = 30 * DAY_MS
-/** Files with receipts may take this share of the free space. */
+/** Maximum size of the trashed files that have receipts, as a fraction of the free space. */
 const FREE_SHARE = 1 / 2
-/** They then shrink to this share, so that the drive isn't asked again for each new file. */
+/**
+ * Fraction of the free space to which the trash shrinks once it exceeds its limit, so that the
+ * drive is not queried again for every new file.
+ */
 const SHRUNK_SHARE = 1 / 3
-/** The share for those that are older than an hour. */
+/**
+ * Maximum size of the files with receipts that are older than an hour, as a fraction of the free
+ * space.
+ */
 const OLD_SHARE = 1 / 10
-/** More than 30 days have minutes. Only a file that is replaced several times a minute makes further folders. */
+/**
+ * Maximum number of folders in the trash. It exceeds the number of minutes in 30 days, so it is
+ * reached only if a file is replaced several times a minute.
+ */
 const FOLDERS_MAX = 50_000
-/** FAT rounds times to two seconds. */
+/** Tolerance for comparing file times, because FAT rounds them to two seconds. */
 const TIME_STEP_MS = 2_000
 
 type Remote = Pick<ApiRemote, 'lost' | 'check' | 'isIntact'>
 
-/** It has one folder for each minute. Its methods may overlap with a pass. */
+/**
+ * Prunes a pair's local trash, which has one folder per minute. Its methods may run concurrently
+ * with a pass.
+ */
 export class LocalTrash implements SyncTrash {
   readonly #root: string
   readonly #local: LocalFolder
@@ -58,10 +71,18 @@ export class LocalTrash implements SyncTrash {
     this.#foldersMax = foldersMax
   }
 
+  /**
+   * Records that the drive has received a trashed file's content, which allows the file to be
+   * deleted early.
+   */
   addReceipt(receipt: TrashReceipt): void {
     this.#receipts.add(receipt)
   }
 
+  /**
+   * Deletes files with receipts, as far as possible, until the trash is within its limit and
+   * `neededBytes` are free. Rejects only if it is aborted.
+   */
   async makeRoom(neededBytes: number, options: AbortOptions): Promise<void> {
     const receipts = this.#receipts
     const shrink = async () => {
@@ -70,7 +91,7 @@ export class LocalTrash implements SyncTrash {
       const isFull = receipts.bytes > FREE_SHARE * this.#local.disk.freeBytes()
       const share = isFull ? SHRUNK_SHARE : FREE_SHARE
       const isTooMuch = (roomBytes: number) => {
-        // Nothing goes for a file that would not fit anyway.
+        // Delete nothing for a file that would not fit anyway.
         const isInTheWay = roomBytes < neededBytes && roomBytes + receipts.sizeBytes >= neededBytes
         return isInTheWay || receipts.bytes > share * roomBytes
       }
@@ -80,9 +101,11 @@ export class LocalTrash implements SyncTrash {
   }
 
   /**
-   * Reads the whole trash. Deletes what is older than 30 days, and files with receipts while they are too many, unless the drive can't read all that it has.
+   * Scans the whole trash, and deletes files that are older than 30 days and files with receipts
+   * that exceed the limits. Possible last copies are rescued first, and nothing is deleted while
+   * the drive has unreadable data.
    *
-   * @throws if the drive can't say what it has lost. Nothing is deleted then
+   * @throws if the drive cannot report what it has lost, in which case nothing is deleted
    */
   prune(nowMs: number, options: AbortOptions = {}): Promise<void> {
     return this.#queue.run(async () => {
@@ -90,11 +113,12 @@ export class LocalTrash implements SyncTrash {
       const receipts = this.#receipts
       if (!isRealFolder(disk, TRASH)) return await receipts.count(options)
       await this.#rescueLastCopies(options)
-      // A folder from a time when the clock was not set has no age.
+      // The age of a folder that was created while the clock was unset is unknown.
       const expired = [...disk.names(TRASH)].filter(
         (name) => nowMs - trashTimeOf(name) > KEPT_MS && trashTimeOf(name) >= EARLIEST_MS,
       )
-      // The list of losses lacks what has moved out of this folder, and what other nodes have not reported.
+      // The list of lost files omits files that have moved out of this folder, and losses that
+      // other nodes have not reported.
       const mayExpire = expired.length > 0 && (await this.#remote.isIntact(options))
       for (const name of mayExpire ? expired : []) {
         options.signal?.throwIfAborted()
@@ -110,7 +134,9 @@ export class LocalTrash implements SyncTrash {
     })
   }
 
-  /** Names each rescued file, until the user has moved or deleted it. */
+  /**
+   * Returns a problem for each rescued file. A file is reported until the user moves or deletes it.
+   */
   async rescued(options: AbortOptions): Promise<SyncProblem[]> {
     const reason =
       'it was removed or replaced, but the drive may lack these bytes: move it back, or delete it'
@@ -120,11 +146,12 @@ export class LocalTrash implements SyncTrash {
   }
 
   /**
-   * Deletes files with receipts in the wanted folders, in the order of {@link TrashReceipts.take}. Deletes nothing while
-   * the drive can't read all that it has, because its list of losses may be incomplete.
+   * Deletes files with receipts from the selected folders, in the order of
+   * {@link TrashReceipts.take}, for as long as `isTooMuch` holds. Deletes nothing while the drive
+   * has unreadable data, because its list of lost files may be incomplete.
    *
-   * @param isTooMuch gets the free bytes of the disk
-   * @throws if the drive doesn't answer
+   * @param isTooMuch receives the disk's free space in bytes
+   * @throws if the drive does not respond
    */
   async #dropWhile(
     isTooMuch: (roomBytes: number) => boolean,
@@ -132,7 +159,7 @@ export class LocalTrash implements SyncTrash {
     options: AbortOptions,
   ): Promise<void> {
     const { disk } = this.#local
-    // Some file systems show freed space only later.
+    // Some file systems report freed space with a delay.
     let expectedBytes = disk.freeBytes()
     if (!isTooMuch(expectedBytes) || !(await this.#remote.isIntact(options))) return
     const isOpen = disk.openFiles()
@@ -147,19 +174,22 @@ export class LocalTrash implements SyncTrash {
         const { isInPast } = await this.#remote.check(receipt.position, options)
         checked = { position, isInPast }
       }
-      // The drive was set back or replaced since then, and may never have had these bytes.
+      // The drive has since been rolled back or replaced, and may never have had this content.
       if (!checked.isInPast) continue
       try {
         if (isOpen(receipt.path)) continue
         if (await this.#drop(receipt, options)) expectedBytes += receipt.sizeBytes
       } catch {
-        // One file that can't be read or deleted must not keep the others.
+        // A file that cannot be read or deleted must not block the others.
         options.signal?.throwIfAborted()
       }
     }
   }
 
-  /** Deletes the file if it still has the bytes of its receipt. */
+  /**
+   * Deletes a file if it still matches its receipt, and rescues it if its content differs. Returns
+   * whether it was deleted.
+   */
   async #drop({ path, content }: TrashReceipt, options: AbortOptions): Promise<boolean> {
     const { disk } = this.#local
     const stat = disk.stat(path)
@@ -173,11 +203,14 @@ export class LocalTrash implements SyncTrash {
     return true
   }
 
-  /** Rescues the files that the drive has lost, and those that a program has written to in the trash. */
+  /**
+   * Rescues the trashed files whose content the drive has lost, and those that a program has
+   * modified in the trash.
+   */
   async #rescueLastCopies(options: AbortOptions): Promise<void> {
     const lost = await this.#remote.lost(options)
     const sizes = new Set(lost.map(({ sizeBytes }) => sizeBytes))
-    // Without a hash, the size has to do.
+    // If the hash is unknown, match by size.
     const contents = new Set(lost.map(({ content, sizeBytes }) => content ?? sizeBytes))
     const isLost = async (path: string, stat: DiskStat) =>
       contents.has(stat.sizeBytes) ||
@@ -200,7 +233,10 @@ export class LocalTrash implements SyncTrash {
   }
 }
 
-/** Yields all but folders, each with the `stat` of its folder. It follows no symlink. */
+/**
+ * Recursively yields all entries below `top` except folders, each with the `stat` of its parent.
+ * Symlinks are not followed.
+ */
 export async function* entriesBelow(disk: SyncDisk, top: string, { signal }: AbortOptions) {
   const turn = yieldEvery(200)
   const folders = [top]
@@ -217,7 +253,7 @@ export async function* entriesBelow(disk: SyncDisk, top: string, { signal }: Abo
   }
 }
 
-/** Another process may just have removed the folder. */
+/** Lists a folder, or returns an empty list if another process has just removed it. */
 function namesIn(disk: SyncDisk, folder: string): string[] {
   try {
     return disk.names(folder)
@@ -227,7 +263,11 @@ function namesIn(disk: SyncDisk, folder: string): string[] {
   }
 }
 
-/** Removes the folders that become empty. The others keep their times, which {@link isWrittenInTrash} needs. */
+/**
+ * Removes a file from the trash by calling `removeFile`, and deletes the parent folders that become
+ * empty. The remaining folders keep their modification times, which {@link isWrittenInTrash} relies
+ * on.
+ */
 export function takeAway(disk: SyncDisk, path: string, removeFile: () => void): void {
   const folders = foldersAbove(path).map((folder) => ({ folder, ...disk.stat(folder)! }))
   removeFile()
@@ -241,16 +281,19 @@ export function takeAway(disk: SyncDisk, path: string, removeFile: () => void): 
   }
 }
 
-/** The folders between a path and the trash, the nearest first. */
+/** Returns the folders between a path and the trash root, innermost first. */
 function foldersAbove(path: string): string[] {
   const folder = posix.dirname(path)
   return folder.length > TRASH.length ? [folder, ...foldersAbove(folder)] : []
 }
 
-/** @param folder has the time at which its last file arrived */
+/**
+ * Checks whether a file was modified after it was moved to the trash.
+ * @param folder the parent's `stat`, whose modification time is when its last file arrived
+ */
 function isWrittenInTrash({ mtimeMs, ctimeMs }: DiskStat, folder: DiskStat): boolean {
-  // A write sets both times, and the move to the trash only one.
-  // File systems that keep only one time, like exFAT, have no fractions of milliseconds.
+  // A write sets both mtime and ctime, whereas the move to the trash sets only ctime. File systems
+  // that store a single time, such as exFAT, have no fractional milliseconds.
   if (mtimeMs === ctimeMs && !Number.isInteger(mtimeMs)) return true
   return Math.min(mtimeMs, ctimeMs) > folder.mtimeMs + TIME_STEP_MS
 }

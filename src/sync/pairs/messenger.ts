@@ -1,6 +1,7 @@
 /**
- * Tells people about the pairs of a computer: on its desktop, and through the drive, which raises alerts and shows
- * questions in the web app. It also notices the answers that are given there.
+ * Informs the user about a computer's pairs, both on its desktop and through the drive, which
+ * raises alerts and shows questions in the web app. It also picks up the answers that are given
+ * there.
  */
 import {
   type AbortOptions,
@@ -25,18 +26,26 @@ export interface MessengerComponents {
   client: DevicesClient
   files: PairFiles
   log: Log
-  /** Sends reports to the drive. @default a reporter of its own */
+  /**
+   * Sends status reports to the drive.
+   * @default a `DeviceReporter` that the messenger creates
+   */
   report?: ((pairs: readonly PairReport[]) => void) | undefined
-  /** Called when an answer has come that may concern this pair. */
+  /** Called when an answer has arrived that may concern this pair. */
   wake(pairId: string): void
 }
 
-/** While a pair asks, the drive is asked for answers at this interval. */
+/** Interval at which the drive is polled for answers while a pair has an open question. */
 const POLL_MS = 3_000
-/** The drive doesn't list a question that has only just arrived, or whose answer the pair is still reading. */
+/**
+ * Minimum time before a question is submitted again. The drive does not list a question that has
+ * only just arrived, or whose answer the pair is still processing.
+ */
 const REPEAT_MS = MINUTE_MS
 
-/** What the drive has got from a pair that asks, and has told it. */
+/**
+ * Tracks the question that a pair has submitted to the drive, and the answers that it has received.
+ */
 interface Exchange {
   changesId: string
   /** Monotonic time of the last question or answer. */
@@ -44,6 +53,10 @@ interface Exchange {
   answerIds: string[]
 }
 
+/**
+ * Publishes the status and questions of all pairs to the desktop and the drive, and polls the drive
+ * for answers.
+ */
 export class Messenger implements Part {
   readonly serviceId = 'sync-messenger'
   readonly #components: MessengerComponents
@@ -52,7 +65,7 @@ export class Messenger implements Part {
   readonly #questions: PacedWorker
   readonly #lifecycle: Lifecycle
   #pairs: readonly PairWithStatus[] = []
-  /** By the id of the pair. */
+  /** Open exchanges, keyed by pair id. */
   readonly #exchanges = new Map<string, Exchange>()
 
   constructor(components: MessengerComponents) {
@@ -77,11 +90,15 @@ export class Messenger implements Part {
       stop: () => worker.stop(),
     }))
     this.#lifecycle = new Lifecycle([...(reporter ? [reporter] : []), ...workers])
-    // A first report without the pairs would say that their trouble is over.
+    // Load the pairs now, because a first report without them would imply that their problems are
+    // resolved.
     this.look(savedPairs(files))
   }
 
-  /** For a computer on which nothing runs all the time: sends the report and the questions once. */
+  /**
+   * Sends the status report and any open questions to the drive once. This is for computers that do
+   * not run the daemon.
+   */
   static async tellOnce(
     client: DevicesClient,
     files: PairFiles,
@@ -95,15 +112,20 @@ export class Messenger implements Part {
     }
   }
 
+  /** Starts the background workers for reports, notifications and questions. */
   start(): Promise<void> {
     return this.#lifecycle.start()
   }
 
+  /** Stops the background workers and waits for them to finish. */
   stop(): Promise<void> {
     return this.#lifecycle.stop()
   }
 
-  /** Call it with all pairs whenever the status of one may have changed. Cheap. */
+  /**
+   * Updates the status of all pairs. The call is cheap, so make it whenever any status may have
+   * changed.
+   */
   look(pairs: readonly PairWithStatus[]): void {
     this.#pairs = pairs
     this.#report(pairs.map(reportOf))
@@ -116,7 +138,7 @@ export class Messenger implements Part {
     const asking = questionsOf(this.#pairs)
     for (const id of this.#exchanges.keys())
       if (!asking.some(({ pair }) => pair.id === id)) this.#exchanges.delete(id)
-    // The trouble of one pair, such as a folder that it may no longer use, holds up no other.
+    // A failure of one pair, such as lost access to its folder, must not block the others.
     const results = await Promise.allSettled(
       asking.map(async ({ pair, question }) => {
         const known = this.#exchanges.get(pair.id) ?? { changesId: '', atMs: 0, answerIds: [] }
@@ -137,7 +159,7 @@ export class Messenger implements Part {
   }
 }
 
-/** Leaves out the pairs whose settings can't be read. */
+/** Reads all pairs and their statuses from disk, skipping those whose settings are unreadable. */
 function savedPairs(files: PairFiles): PairWithStatus[] {
   return files.ids().flatMap((id) => {
     try {
@@ -164,7 +186,7 @@ function reportOf({ pair, status }: PairWithStatus): PairReport {
 
 function questionsOf(pairs: readonly PairWithStatus[]): { pair: SyncPair; question: MassChange }[] {
   return pairs.flatMap(({ pair, status: { halt } }) =>
-    // An earlier version has saved no places.
+    // Earlier versions did not save `places`.
     halt?.cause === 'mass-change' && halt.places?.length && !pair.isPaused
       ? { pair, question: halt }
       : [],

@@ -1,4 +1,7 @@
-/** Decides when the trouble of pairs is worth a desktop notification: soon after it begins, and again while it lasts. */
+/**
+ * Decides when a pair's problem warrants a desktop notification: shortly after it starts, and
+ * periodically while it lasts.
+ */
 import { basename } from 'node:path'
 import {
   type AbortOptions,
@@ -18,14 +21,17 @@ export interface PairWithStatus {
 }
 
 interface TroubleKind {
-  /** 0 if the pair doesn't have it. A larger number is news. */
+  /** Returns how many problems of this kind the pair has. An increase counts as a new problem. */
   count(status: SyncStatus): number
   text(status: SyncStatus): string
-  /** Another subject is told without waiting. */
+  /**
+   * Identifies the specific problem. If the subject changes, the user is notified without waiting
+   * for `againMs` or `remindMs`.
+   */
   subject?(status: SyncStatus): string | undefined
-  /** The least time between two notifications, if it has come back or grown. */
+  /** Minimum time between two notifications if the problem has recurred or grown. */
   againMs: number
-  /** The time after which it is told again if it has stayed. */
+  /** Time after which the user is reminded of an unchanged problem. */
   remindMs: number
 }
 
@@ -34,7 +40,7 @@ const KINDS: readonly TroubleKind[] = [
     count: ({ state }) => Number(state === 'asking' || state === 'stopped'),
     text: ({ state, message }) =>
       `${state === 'asking' ? 'waits for your answer' : 'has stopped'}: ${message}`,
-    // The beginning of the id stays while a question grows.
+    // The id's prefix stays the same while a question grows.
     subject: ({ halt }) => (halt?.cause === 'mass-change' ? halt.id?.split('.')[0] : undefined),
     againMs: 15 * MINUTE_MS,
     remindMs: 4 * HOUR_MS,
@@ -50,34 +56,41 @@ const KINDS: readonly TroubleKind[] = [
     count: ({ problemCount }) => problemCount,
     text: ({ problemCount, problems: [first] }) =>
       `has ${plural(problemCount, 'file')} that can't be synced${first ? `: ${first.path}: ${first.reason}` : ''}`,
-    // Programs that keep a file open cause these all day long.
+    // Programs that keep a file open cause these problems all day long.
     againMs: 6 * HOUR_MS,
     remindMs: DAY_MS,
   },
 ]
 
-/** Shorter trouble often ends by itself. */
+/**
+ * How long a problem must last before the user is notified, because brief problems often resolve
+ * themselves.
+ */
 const LASTS_MS = 5_000
-/** The least time between any two notifications. */
+/** Minimum time between any two notifications. */
 const GAP_MS = MINUTE_MS
-/** The user may log in later. */
+/** Retry delay after a notification could not be shown, since the user may log in later. */
 const NO_DESKTOP_MS = 10 * MINUTE_MS
 const LINES_MAX = 3
 
 interface Trouble {
-  /** Undefined while it is gone. */
+  /** Time at which the problem started, or undefined while it is absent. */
   sinceMs: number | undefined
-  /** Undefined: never. */
+  /** Time of the last notification, or undefined if there has been none. */
   toldAtMs?: number
-  /** The smallest count since then. */
+  /** The lowest count since the last notification. */
   toldCount: number
-  /** See {@link TroubleKind.subject}. */
+  /** Subject of the last notification. See {@link TroubleKind.subject}. */
   toldSubject?: string | undefined
 }
 
+/**
+ * Shows rate-limited desktop notifications about halted pairs, conflicts and files that cannot be
+ * synced.
+ */
 export class SyncNotifier {
   readonly #show: (notification: DesktopNotification, options: AbortOptions) => Promise<boolean>
-  /** The clock on the wall, because it goes on while a laptop sleeps. */
+  /** The wall clock, which is used because it keeps running while a laptop sleeps. */
   readonly #clock: WallClock
   readonly #troubles = new Map<string, Trouble>()
   #last = { atMs: 0, restMs: 0 }
@@ -90,13 +103,16 @@ export class SyncNotifier {
     this.#clock = clock
   }
 
-  /** Shows all that is due in one notification. @returns milliseconds until the next look; undefined without trouble */
+  /**
+   * Shows all problems that are due in a single notification.
+   * @returns milliseconds until the next check, or undefined if no pair has a problem
+   */
   async look(
     pairs: readonly PairWithStatus[],
     options: AbortOptions = {},
   ): Promise<number | undefined> {
     const nowMs = this.#clock.now()
-    // A clock that was set back must not silence it.
+    // A clock that jumps backwards must not suppress notifications.
     const ageOf = (atMs: number) => Math.abs(nowMs - atMs)
     const due: { trouble: Trouble; count: number; subject: string | undefined; line: string }[] = []
     let hasTrouble = false

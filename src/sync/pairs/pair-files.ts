@@ -1,6 +1,6 @@
 /**
- * The folder `sync` of a data directory. Commands and the process that syncs talk through its files, so each works without
- * the other. docs/internals/formats.md describes them.
+ * Manages the `sync` folder of a data directory. Commands and the sync process communicate through
+ * its files, so each works without the other. See docs/internals/formats.md.
  */
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -19,19 +19,20 @@ import { NEW_STATUS, type SyncStatus } from './status.js'
 
 const SETTINGS = /^([0-9a-f]{16})\.json(\.copy)?$/
 
-/** The settings of a local folder and a folder of the cluster that are kept equal. */
+/** Settings of a sync pair: a local folder and a folder of the cluster that are kept identical. */
 export interface SyncPair extends Omit<SyncEngineInit, 'pairId' | 'device'> {
-  /** 16 hexadecimal digits. */
+  /** Id of the pair, as 16 hexadecimal digits. */
   id: string
   /** The absolute path of the folder on this computer. */
   local: string
   /** The absolute path of the folder in the drive. */
   remote: string
-  /** For each direction. 0: no limit. */
+  /** Bandwidth limit in each direction, or 0 for no limit. */
   limitBytesPerSecond: number
   isPaused: boolean
 }
 
+/** Reads and writes the settings, answers and status files of all pairs in a data directory. */
 export class PairFiles {
   readonly folder: string
 
@@ -39,7 +40,7 @@ export class PairFiles {
     this.folder = join(dataDir, 'sync')
   }
 
-  /** The ids of all pairs, in no particular order. */
+  /** Returns the ids of all pairs, in no particular order. */
   ids(): string[] {
     const names = unlessMissing(() => readdirSync(this.folder)) ?? []
     const ids = new Set(names.flatMap((name) => SETTINGS.exec(name)?.[1] ?? []))
@@ -47,9 +48,10 @@ export class PairFiles {
   }
 
   /**
-   * Returns undefined if the pair was removed.
+   * Reads a pair's settings. Returns undefined if the pair has been removed.
    *
-   * @throws DATA_LOSS if its file is corrupt and has no intact copy, FAILED_PRECONDITION if it has another format
+   * @throws DATA_LOSS if the file is corrupt and has no intact copy
+   * @throws FAILED_PRECONDITION if the file has an unsupported format
    */
   read(id: string): SyncPair | undefined {
     if (this.#isRemoved(id)) return undefined
@@ -62,7 +64,10 @@ export class PairFiles {
     return value.pair
   }
 
-  /** Repairs the settings of a pair that {@link read} has returned. See `MirroredContent.repair`. */
+  /**
+   * Repairs the settings file of a pair that {@link read} has loaded successfully. See
+   * `MirroredContent.repair`.
+   */
   async repair(id: string, options: { createsFiles: boolean }): Promise<string | undefined> {
     return await this.#settings(id).readSync().repair(options)
   }
@@ -78,30 +83,39 @@ export class PairFiles {
     })
   }
 
-  /** `sync rm` of release 0.2.0 deletes the settings and the state folder, but leaves the copy. */
+  /**
+   * Checks whether a pair has been removed. The mirror copy is ignored, because `sync rm` in
+   * release 0.2.0 deletes the settings and the state folder but leaves the copy.
+   */
   #isRemoved(id: string): boolean {
     return !existsSync(this.#settings(id).path) && !existsSync(this.stateFolder(id))
   }
 
-  /** Creates or replaces the settings of a pair, durably. */
+  /** Durably creates or replaces a pair's settings. */
   async write({ id, ...pair }: SyncPair): Promise<void> {
     mkdirSync(this.stateFolder(id), { recursive: true, mode: 0o700 })
     const text = JSON.stringify({ format: FORMAT, ...pair }, undefined, 2)
     await this.#settings(id).write(`${text}\n`)
   }
 
-  /** Deletes the settings and the answer of a pair, so no further pass begins. Its state folder stays. */
+  /**
+   * Deletes a pair's settings and pending answer, so that no new pass starts. Its state folder is
+   * kept.
+   */
   remove(id: string): void {
     this.#settings(id).remove()
     this.removeAnswer(id)
   }
 
-  /** The path of the folder with the pair's database and status. */
+  /** Returns the path of the folder that holds the pair's database and status. */
   stateFolder(id: string): string {
     return join(this.folder, id)
   }
 
-  /** The port on loopback at which the sync daemon answers with its id. The daemon may have ended. */
+  /**
+   * Returns the sync daemon's id and the loopback port on which it responds with that id, if they
+   * were recorded. The daemon may have exited since.
+   */
   readDaemon(): { id: string; port: number } | undefined {
     const { id, port = 0 } =
       readJson<{ id?: string; port?: number }>(join(this.folder, 'port')) ?? {}
@@ -109,29 +123,38 @@ export class PairFiles {
     return id !== undefined && isPort ? { id, port } : undefined
   }
 
+  /** Records the sync daemon's id and loopback port, so that commands can find it. */
   writeDaemon(daemon: { id: string; port: number }): void {
     writeFileSync(join(this.folder, 'port'), JSON.stringify(daemon))
   }
 
-  /** The user's answer to a halt. Undefined if none is waiting. */
+  /** Returns the user's pending answer to a halt, or undefined if there is none. */
   readAnswer(id: string): SyncAnswer | undefined {
     return readJson(join(this.folder, `${id}.answer`))
   }
 
+  /** Durably stores the user's answer to a halt, for the next pass to apply. */
   writeAnswer(id: string, answer: SyncAnswer): Promise<void> {
     return writeFileDurably(join(this.folder, `${id}.answer`), JSON.stringify(answer))
   }
 
+  /** Deletes a pair's pending answer, if there is one. */
   removeAnswer(id: string): void {
     rmSync(join(this.folder, `${id}.answer`), { force: true })
   }
 
-  /** A pair without a readable status counts as `syncing`. */
+  /**
+   * Reads a pair's last saved status. If it is missing or corrupt, the pair is reported as
+   * `syncing`.
+   */
   readStatus(id: string): SyncStatus {
     return { ...NEW_STATUS, ...readJson<SyncStatus>(join(this.stateFolder(id), 'status.json')) }
   }
 
-  /** Never throws. If the disk is full, the old status is deleted to make room, so an outdated one is never shown. */
+  /**
+   * Saves a pair's status, and never throws. If the disk is full, the old status is deleted to free
+   * space, so a stale status is never shown.
+   */
   writeStatus(id: string, status: SyncStatus): void {
     const path = join(this.stateFolder(id), 'status.json')
     const aside = `${path}.${process.pid}`
@@ -144,12 +167,15 @@ export class PairFiles {
         writeFileSync(path, JSON.stringify({ ...status, problems: [], conflicts: [] }))
       }
     } catch {
-      // Without a file, nothing is said to be synced.
+      // Without a status file, the pair is not reported as synced.
     }
   }
 }
 
-/** Returns undefined if the file is missing or corrupt. Such files are written again when they are needed. */
+/**
+ * Reads a JSON file. Returns undefined if it is missing or corrupt, because these files are
+ * rewritten when they are needed.
+ */
 function readJson<T>(path: string): T | undefined {
   try {
     return JSON.parse(unlessMissing(() => readFileSync(path, 'utf8')) ?? '') ?? undefined

@@ -1,6 +1,7 @@
 /**
- * Starts and watches the process that syncs one pair. A call of the file system on a hung mount can't be cancelled, and a
- * process with such a thread can't end. See docs/decisions/0154-a-process-for-each-pair.md.
+ * Starts and supervises the process that syncs one pair. Each pair has its own process because a
+ * file system call on a hung mount cannot be cancelled, and a process with such a blocked thread
+ * cannot exit. See docs/decisions/0154-a-process-for-each-pair.md.
  */
 import type { ChildProcess } from 'node:child_process'
 import { MINUTE_MS, plural, raceSignal, systemClock, toDpsError } from '../../base/index.js'
@@ -9,20 +10,37 @@ import type { PairFiles, SyncPair } from './pair-files.js'
 import { doubted, isAtRest, type SyncStatus } from './status.js'
 import { StatusWriter } from './status-writer.js'
 
-/** `check`: correct the status if necessary, and answer with `checked`. `wake`: make a pass. */
+/**
+ * IPC command for a pair's process. `check` asks it to correct its status if necessary and reply
+ * with `checked`. `wake` asks it to run a pass.
+ */
 export type PairOrder = 'check' | 'wake'
-/** `busy`: the local folder answers, but the process can't read its orders now. */
+/**
+ * IPC message from a pair's process. `busy` means that the local folder is responding, but the
+ * process cannot handle commands right now.
+ */
 export type PairReply = 'checked' | 'busy' | SyncStatus
 
-/** Seconds are counted and not timed, so that a sleep of this computer doesn't count. */
+/**
+ * Interval of the health check timer. Timeouts count its ticks instead of elapsed time, so that
+ * time spent asleep does not count.
+ */
 const SECOND_MS = 1_000
-/** If a check takes so long, the pair is no longer said to be synced. */
+/** Duration of a health check after which the pair is no longer reported as synced. */
 const LATE_SECONDS = 3
-/** A disk that spins up is faster. */
+/**
+ * Seconds without a reply after which the local folder is reported as hung. This is longer than a
+ * disk takes to spin up.
+ */
 const HUNG_SECONDS = 20
-/** The process is then killed. Sync may end at any moment. */
+/**
+ * Grace period after which a stopping process is killed. Sync is safe to interrupt at any point.
+ */
 const STOP_MS = 3_000
-/** The wait before a start, after so many failures without a synced state between them. The last one repeats. */
+/**
+ * Restart delays, indexed by the number of failures since the pair was last synced. The last value
+ * applies to all further failures.
+ */
 const RESTART_MS = [0, 0, 0, MINUTE_MS, 5 * MINUTE_MS, 15 * MINUTE_MS]
 
 const LATE = 'waiting for the local folder, which does not answer'
@@ -32,30 +50,34 @@ const HUNG =
 export interface PairProcessComponents {
   files: PairFiles
   log: Log
-  /** Starts a process with an IPC channel, which calls `servePair` for this pair. */
+  /** Starts a process with an IPC channel that calls `servePair` for this pair. */
   spawn(id: string): ChildProcess
   onStatus(status: SyncStatus): void
 }
 
 interface Check {
-  /** Resolves when the status file is true. */
+  /** Resolves when the status file is up to date. */
   done: Promise<void>
   end(): void
   seconds: number
   silentSeconds: number
 }
 
+/**
+ * Supervises the child process of one pair: restarts it with backoff, checks that it responds, and
+ * corrects the pair's status if it does not.
+ */
 export class PairProcess {
   readonly #components: PairProcessComponents
   readonly #pair: SyncPair
   readonly #status: StatusWriter
-  /** Undefined if none is running. */
+  /** The child process, or undefined if none is running. */
   #child: ChildProcess | undefined
   #isReady = false
   #check: Check | undefined
   #isHung = false
   #failures = 0
-  /** By `performance.now`. */
+  /** Earliest time for the next start, by `performance.now`. */
   #restartAtMs = 0
 
   constructor(components: PairProcessComponents, pair: SyncPair) {
@@ -64,7 +86,7 @@ export class PairProcess {
     this.#status = new StatusWriter(components.files, pair.id, systemClock)
   }
 
-  /** Does nothing while the process is running, or has just failed repeatedly. */
+  /** Starts the process, unless it is already running or its restart delay has not elapsed. */
   start(): void {
     if (this.#child || performance.now() < this.#restartAtMs) return
     this.#setStatus((before) => ({ ...doubted(before), progress: undefined }))
@@ -73,13 +95,16 @@ export class PairProcess {
     child.on('message', (reply: PairReply) => this.#child === child && this.#onReply(reply))
     child.on('error', (error) => this.#onEnd(child, toDpsError(error).message))
     child.on('exit', (code, signal) => {
-      // Ctrl-C and service managers send their signal to all processes.
+      // Ctrl-C and service managers send their signal to the child processes too.
       const isAsked = code === 0 || code === 130 || signal === 'SIGINT' || signal === 'SIGTERM'
       this.#onEnd(child, isAsked ? undefined : (signal ?? `exit code ${code}`))
     })
   }
 
-  /** Resolves within seconds, also if the system can't end the process yet. */
+  /**
+   * Stops the process, and kills it if necessary. Resolves within seconds, even if the system
+   * cannot terminate the process yet.
+   */
   async stop(): Promise<void> {
     const child = this.#child
     if (child === undefined) return
@@ -94,13 +119,16 @@ export class PairProcess {
     child.unref()
   }
 
-  /** Says that the user has answered. */
+  /** Asks the process to run a pass, because the user has answered a question. */
   wake(): void {
-    // One order is enough for a process that reads none.
+    // Avoid piling up commands for a process that is not reading them.
     if ((this.#check?.seconds ?? 0) < LATE_SECONDS) this.#send('wake')
   }
 
-  /** Resolves within seconds. The status then says `synced` only if the process, its folder and the drive have answered. */
+  /**
+   * Runs a health check that resolves within seconds. Afterwards, the status is `synced` only if
+   * the process, its folder and the drive have all responded.
+   */
   async check(): Promise<void> {
     if (!this.#isReady) return
     this.#check ??= this.#beginCheck()
@@ -144,7 +172,7 @@ export class PairProcess {
     if (this.#check === undefined) return
     this.#check.silentSeconds = 0
     if (reply === 'busy') return
-    // Only a pass replaces what this process has written meanwhile.
+    // The status that the supervisor wrote during the delay is only replaced by another pass.
     if (this.#check.seconds >= LATE_SECONDS) this.#send('wake')
     this.#check.end()
   }
@@ -170,7 +198,7 @@ export class PairProcess {
   }
 
   #send(order: PairOrder): void {
-    // If the channel is closed, the process is ending.
+    // If the channel is closed, the process is already exiting.
     if (this.#isReady) this.#child!.send(order, () => {})
   }
 

@@ -1,4 +1,4 @@
-/** Makes passes over one pair, and keeps its status. */
+/** Runs passes over one pair and maintains its status. */
 import { randomUUID } from 'node:crypto'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -34,31 +34,44 @@ import {
 } from './status.js'
 import { StatusWriter } from './status-writer.js'
 
-/** A pass that takes longer than this writes its progress, and then at this interval. */
+/** Interval at which a running pass writes its progress. Shorter passes write none. */
 const PROGRESS_MS = 1_000
-/** A pass notices new settings within a second, and the daemon kills one that hangs. The system may not end it at once. */
+/**
+ * How long to wait for a pass with old settings to end. A pass notices new settings within a second
+ * and the daemon kills a hung one, but the system may not terminate it immediately.
+ */
 const SETTLED_MS = 10_000
 
 export interface PairSyncComponents {
   client: SyncClient
   files: PairFiles
-  /** The name of this computer, for the names of conflict copies. */
+  /** Name of this computer, used in the names of conflict copies. */
   device: string
-  /** @default the local folder of the pair, without a watcher */
+  /**
+   * Access to the local folder.
+   * @default the pair's local folder, without a watcher
+   */
   disk?: SyncDisk
-  /** @default that of the system */
+  /**
+   * Source of wall-clock and monotonic time.
+   * @default the system clock
+   */
   clock?: Pick<Clock, 'now' | 'monotonicMs'>
   /** Called with each new status. */
   onStatus?(status: SyncStatus): void
-  /** Why changes may go unnoticed. The pair is then not said to be synced. */
+  /**
+   * Returns a reason why changes may go undetected, if there is one. The pair is then not reported
+   * as synced.
+   */
   warning?(): string | undefined
 }
 
 export interface PairSyncOptions extends Omit<PassOptions, 'answer'> {
-  /** Called again and again while another process syncs the pair. */
+  /** Called repeatedly while waiting for another process that is syncing the pair. */
   onWait?(): void
 }
 
+/** Connects the sync engine to one pair's database, trash, status file and activity log. */
 export class PairSync {
   readonly pair: SyncPair
   readonly #components: PairSyncComponents
@@ -66,7 +79,10 @@ export class PairSync {
   readonly #engine: SyncEngine
   readonly #trash: LocalTrash
   readonly #status: StatusWriter
-  /** Only the first pass verifies the tables of the database. The checksum of the state reveals later corruption. */
+  /**
+   * Whether the database tables have been verified. Only the first pass does this, because the
+   * state's checksum detects later corruption.
+   */
   #hasVerifiedTables = false
 
   constructor(components: PairSyncComponents, pair: SyncPair) {
@@ -83,9 +99,10 @@ export class PairSync {
   }
 
   /**
-   * Waits until no pass with earlier settings runs any more. With `erase`, it then deletes the state of the pair.
+   * Waits until no pass with the previous settings is running. With `erase`, it then deletes the
+   * pair's state.
    *
-   * @returns false if it has given up, because a pass hangs
+   * @returns false if the wait timed out because a pass is hung
    */
   static async settled(
     files: PairFiles,
@@ -99,7 +116,7 @@ export class PairSync {
       options,
     ).then(
       () => true,
-      // If the database can't be opened, nobody can sync.
+      // If the database cannot be opened, no other process can be syncing either.
       (error) => toDpsError(error).code !== 'DEADLINE_EXCEEDED',
     )
     options.signal?.throwIfAborted()
@@ -107,16 +124,17 @@ export class PairSync {
     return isSettled
   }
 
-  /** See {@link SyncEngine.hint}. */
+  /** Marks a local folder to be rescanned by the next pass. See {@link SyncEngine.hint}. */
   hint(path: string): void {
     this.#engine.hint(path)
   }
 
   /**
-   * Runs one pass, after waiting for that of another process. The status then has its result or error, unless it was a
-   * dry run.
+   * Runs one pass, after waiting for any pass in another process to finish. The result or error is
+   * saved in the status, except in a dry run.
    *
-   * @throws like {@link SyncEngine.pass}; ABORTED if the pair was paused, changed or removed
+   * @throws ABORTED if the pair was paused, changed or removed, and the errors of
+   *   {@link SyncEngine.pass}
    */
   async pass(options: PairSyncOptions = {}): Promise<PassReport> {
     const { files } = this.#components
@@ -134,7 +152,7 @@ export class PairSync {
       if (!this.#isCurrent()) throw CHANGED
       return await (isDryRun ? this.#engine.pass(database, own) : this.#sync(database, own))
     } catch (error) {
-      // No pass succeeds until the database has room again.
+      // No pass can succeed until there is free space for the database.
       if (!isDryRun && toDpsError(error).code === 'RESOURCE_EXHAUSTED')
         await this.#prune({ ...options, isFull: true })
       if (!isDryRun && !stopping.signal.aborted && error !== CHANGED) this.noteError(error)
@@ -146,7 +164,10 @@ export class PairSync {
     }
   }
 
-  /** If it fails, the trash stays as it is until the next time. */
+  /**
+   * Prunes the local trash. Errors are ignored, which leaves the trash as it is until the next
+   * attempt.
+   */
   async #prune({ isFull, ...options }: AbortOptions & Pick<PassOptions, 'isFull'>): Promise<void> {
     if (isFull) await this.#trash.prune(this.#clock.now(), options).catch(() => {})
     await this.#trash.makeRoom(0, options).catch(() => {})
@@ -177,21 +198,22 @@ export class PairSync {
     const onQuestion = (now: Halt | undefined) => {
       question = now
     }
-    // The user may answer while large files travel.
+    // The user may answer while large files are being transferred.
     const nextLook: PassOptions['nextLook'] =
       options.nextLook &&
       (async (wait) => ({ ...(await options.nextLook!(wait)), answer: files.readAnswer(id) }))
     const timer = setInterval(() => {
-      // The daemon has found that the folder hangs.
+      // Keep the status that the daemon wrote when it found the folder hung.
       const { state, progress: last } = files.readStatus(id)
       if (state === 'stopped' && isDeepStrictEqual(last, progress)) return
-      // A pass that only waits for a node leaves the pair offline.
+      // A pass that is only waiting for a node leaves the pair offline.
       const isBusy = progress.totalItems + progress.totalBytes > 0
       this.#setStatus((before) =>
         isBusy || isAtRest(before) ? statusDuring(before, progress, question) : before,
       )
     }, PROGRESS_MS)
-    // A folder is taken for the new one only once. It may be the place of an unplugged disk the next time.
+    // An answer to adopt the folder is used only once, because next time the folder could be the
+    // mount point of an unplugged disk.
     let isAnswerUsed = answer?.choice === 'merge' && answer.cause === 'marker-missing'
     try {
       const report = await this.#engine.pass(database, {
@@ -203,7 +225,7 @@ export class PairSync {
         ...(nextLook && { nextLook }),
       })
       isAnswerUsed ||= !report.isSettling
-      // After a halt, the trash may have what the drive no longer has.
+      // After a halt, the trash may hold files that the drive no longer has.
       if (!report.halt) await this.#prune(options)
       report.problems = report.problems.concat(await this.#trash.rescued(options))
       this.#setStatus((before) => {
@@ -219,12 +241,12 @@ export class PairSync {
     }
   }
 
-  /** Sets the status after a pass that has failed, or could not begin. */
+  /** Updates the status after a pass has failed or could not start. */
   noteError(error: unknown): void {
     this.#setStatus((before) => statusAfterError(before, error))
   }
 
-  /** See {@link doubted}. */
+  /** Reports the pair as `syncing` until the next pass has checked it. See {@link doubted}. */
   doubt(): void {
     this.#setStatus(doubted)
   }
@@ -237,6 +259,9 @@ export class PairSync {
 
 const CHANGED = new DpsError('ABORTED', 'the pair was paused, changed or removed meanwhile')
 
+/**
+ * Checks whether `a` has the same values as `b` for all of `b`'s settings, regardless of key order.
+ */
 export function isSamePair(a: SyncPair | undefined, b: SyncPair): boolean {
   const keys = Object.keys(b).sort()
   return JSON.stringify(a, keys) === JSON.stringify(b, keys)

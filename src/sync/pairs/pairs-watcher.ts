@@ -2,12 +2,15 @@ import { mkdirSync, watch } from 'node:fs'
 import { PacedWorker, type Step, systemTime } from '../../base/index.js'
 import type { PairFiles } from './pair-files.js'
 
-/** Some file systems report no changes. */
+/**
+ * Interval at which the pairs' settings are polled, because some file systems do not report
+ * changes.
+ */
 const POLL_MS = 15_000
 
 /**
- * Returns a worker that calls `step` at its start, when a command has changed a pair, and every 15 seconds. Calls never
- * overlap.
+ * Returns a worker that calls `step` when it starts, whenever a command changes a pair, and every
+ * 15 seconds. Calls never overlap.
  */
 export function pairsWatcher(
   files: PairFiles,
@@ -22,7 +25,7 @@ export function pairsWatcher(
       watcher.on('error', () => {})
       return [() => watcher.close()]
     } catch {
-      // The regular steps notice the changes.
+      // Polling still picks up the changes.
       return []
     }
   }

@@ -1,4 +1,4 @@
-/** What runs in the process of a pair. `PairProcess` is the other end of its IPC channel. */
+/** Entry point of a pair's child process. `PairProcess` is at the other end of its IPC channel. */
 import { once } from 'node:events'
 import { type AbortOptions, raceSignal } from '../../base/index.js'
 import { createLog, type LogInit } from '../../observability/index.js'
@@ -7,7 +7,10 @@ import type { SyncPair } from './pair-files.js'
 import type { PairOrder, PairReply } from './pair-process.js'
 import type { PairSyncComponents } from './pair-sync.js'
 
-/** Syncs until the signal aborts or the channel closes, as it does when the daemon is killed. */
+/**
+ * Syncs a pair until the signal aborts or the IPC channel closes, which happens when the daemon is
+ * killed.
+ */
 export async function servePair(
   components: Pick<PairSyncComponents, 'client' | 'files' | 'device'>,
   pair: SyncPair,

@@ -3,7 +3,9 @@ import { ActivityLog } from './activity-log.js'
 import type { PairFiles } from './pair-files.js'
 import type { SyncStatus } from './status.js'
 
-/** Changes the status file of a pair, and notes in its log what is new. */
+/**
+ * Updates a pair's status file, and records new problems and state transitions in its activity log.
+ */
 export class StatusWriter {
   readonly log: ActivityLog
   readonly #files: PairFiles
@@ -17,13 +19,16 @@ export class StatusWriter {
     this.#clock = clock
   }
 
-  /** @returns the new status, also if the disk has no room for it */
+  /**
+   * Applies `change` to the saved status and writes the result. Returns the new status, even if the
+   * disk is too full to save it.
+   */
   change(change: (before: SyncStatus) => SyncStatus): SyncStatus {
     const before = this.#files.readStatus(this.#id)
     const changed = change(before)
     const progressAtMs = changed.progress && Date.now()
     const status = { ...changed, pid: process.pid, progressAtMs }
-    // A device that is offline leaves its disk alone.
+    // Skip unchanged writes, so that an offline device does not keep its disk busy.
     if (JSON.stringify(status) !== JSON.stringify(before)) this.#files.writeStatus(this.#id, status)
     this.log.addStatus(before, status, this.#clock.now())
     this.log.flush()

@@ -1,4 +1,6 @@
-/** What the last pass of a pair has found. Paths are relative to the folder of the pair. */
+/**
+ * Defines a pair's status, which reflects its last pass. Paths are relative to the pair's folder.
+ */
 import { plural, toDpsError } from '../../base/index.js'
 import {
   type Halt,
@@ -9,37 +11,50 @@ import {
   type SyncProblem,
 } from '../engine/index.js'
 
-/** The most problems and conflict copies that a status names. */
+/** Maximum number of problems, and of conflict copies, that a status lists. */
 const NAMED_MAX = 1000
 
 export interface SyncStatus {
   /**
-   * `incomplete`: synced except for its problems and diverged files, or changes are noticed late. `asking`: waits for an answer about a mass change,
-   * a restore or ignored files. `stopped`: by another halt, or by an error.
+   * Overall state of the pair. The less obvious values are:
+   *
+   * - `incomplete`: synced except for problems and diverged files, or changes are detected with a
+   *   delay
+   * - `asking`: waiting for an answer about a mass change, a restore or ignored files
+   * - `stopped`: stopped by any other halt, or by an error
    */
   state: 'synced' | 'incomplete' | 'syncing' | 'offline' | 'asking' | 'stopped'
-  /** Why it is not synced, or a warning. May be empty. */
+  /** Reason why the pair is not synced, or a warning. May be empty. */
   message: string
   halt?: Halt | undefined
-  /** Only during a pass. */
+  /** Progress of the running pass, if there is one. */
   progress?: PassProgress | undefined
-  /** When `progress` was written, in milliseconds since the epoch. A pass writes it each second. */
+  /**
+   * Time at which `progress` was written, in milliseconds since the epoch. A running pass updates
+   * it every second.
+   */
   progressAtMs?: number | undefined
   /** Number of synced files and symlinks. */
   files: number
   /** Number of items that still differ. */
   pending: number
-  /** Of a one-way pair: the files that were changed or removed on the side that receives, and stay so. */
+  /**
+   * In a one-way pair, the number of files that were changed or removed on the receiving side and
+   * are left that way.
+   */
   diverged: number
   problemCount: number
-  /** The first 1,000 of `problemCount`. */
+  /** The first 1,000 problems. `problemCount` is the total. */
   problems: SyncProblem[]
   conflictCount: number
-  /** The paths of conflict copies: the first 1,000 of `conflictCount`. */
+  /** Paths of the first 1,000 conflict copies. `conflictCount` is the total. */
   conflicts: string[]
-  /** When a pass last left nothing to try again, in milliseconds since the epoch. 0: never. */
+  /**
+   * Time at which a pass last finished with nothing left to retry, in milliseconds since the epoch,
+   * or 0 if none has.
+   */
   syncedAtMs: number
-  /** The process that has written this. */
+  /** Id of the process that wrote this status. */
   pid: number
 }
 
@@ -57,16 +72,23 @@ export const NEW_STATUS: SyncStatus = {
   pid: 0,
 }
 
+/** Checks whether a pair is idle, which means that its state is `synced` or `incomplete`. */
 export function isAtRest({ state }: SyncStatus): boolean {
   return state === 'synced' || state === 'incomplete'
 }
 
-/** A pair at rest is `syncing` again, until a pass has checked it. */
+/**
+ * Returns the status with an idle state reset to `syncing`, for use until a pass has checked the
+ * pair again.
+ */
 export function doubted(status: SyncStatus): SyncStatus {
   return isAtRest(status) ? { ...status, state: 'syncing' } : status
 }
 
-/** @param halt what the pair asks while the rest goes on */
+/**
+ * Returns the status to show while a pass is running.
+ * @param halt the open question, if the pair is waiting on one while other changes continue
+ */
 export function statusDuring(before: SyncStatus, progress: PassProgress, halt?: Halt): SyncStatus {
   const pending = progress.totalItems - progress.doneItems
   const [state, message] = halt
@@ -75,6 +97,7 @@ export function statusDuring(before: SyncStatus, progress: PassProgress, halt?: 
   return { ...before, state, message, halt, progress, pending }
 }
 
+/** Returns the status that results from the report of a finished pass. */
 export function statusAfter(before: SyncStatus, report: PassReport, nowMs: number): SyncStatus {
   const { halt, files, pending, diverged, problems, conflicts, isSettling } = report
   const ended = { ...before, halt, progress: undefined, message: halt ? haltMessage(halt) : '' }
@@ -82,7 +105,7 @@ export function statusAfter(before: SyncStatus, report: PassReport, nowMs: numbe
   if (halt && !needsPlanConfirmation(halt)) return { ...ended, state: 'stopped' }
   const isComplete = problems.length === 0 && pending === 0 && diverged === 0
   const state = halt ? 'asking' : isSettling ? 'syncing' : isComplete ? 'synced' : 'incomplete'
-  // Some problems are for good, for example a socket in the folder.
+  // Some problems are permanent, such as a socket in the folder.
   const isDone = !halt && !isSettling && pending === 0 && problems.every(({ path }) => path !== '')
   return {
     ...ended,
@@ -98,6 +121,10 @@ export function statusAfter(before: SyncStatus, report: PassReport, nowMs: numbe
   }
 }
 
+/**
+ * Returns the status after a failed pass: `offline` for connection errors, timeouts and
+ * cancellations, and `stopped` for anything else.
+ */
 export function statusAfterError(before: SyncStatus, error: unknown): SyncStatus {
   const { code } = toDpsError(error)
   const isOffline = ['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'CANCELLED'].includes(code)
@@ -105,7 +132,7 @@ export function statusAfterError(before: SyncStatus, error: unknown): SyncStatus
   return { ...before, state, message: reasonOf(error), halt: undefined, progress: undefined }
 }
 
-/** The cause of a halt as a clause for people, in lower case and without a full stop. */
+/** Describes the cause of a halt for the user, as a lower-case clause without a final period. */
 export function haltMessage(halt: Halt): string {
   switch (halt.cause) {
     case 'marker-missing':

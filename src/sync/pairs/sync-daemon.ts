@@ -1,4 +1,7 @@
-/** Keeps a process running for each pair of a data directory, and follows what commands do to the pairs. It touches no local folder. */
+/**
+ * Keeps a process running for each pair in a data directory, and reacts when commands change the
+ * pairs. The daemon itself never accesses a synced folder.
+ */
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
@@ -16,22 +19,29 @@ export interface SyncDaemonComponents
   extends Omit<PairProcessComponents, 'onStatus'>,
     Pick<MessengerComponents, 'client' | 'report'> {}
 
+/**
+ * Supervises one sync process per active pair, and reports their statuses to the user and the
+ * drive.
+ */
 export class SyncDaemon implements Part {
   readonly serviceId = 'sync'
   readonly #components: SyncDaemonComponents
   readonly #pairsWatcher: PacedWorker
   readonly #messenger: Messenger
-  /** By id. A paused pair has no `live`. */
+  /** All pairs, keyed by id. A paused pair has no `live` process. */
   readonly #pairs = new Map<string, { pair: SyncPair; status: SyncStatus; live?: PairProcess }>()
   /** Ids of pairs whose settings can't be read. */
   readonly #damaged = new Set<string>()
   /** The last warning about the settings of each pair, so that it isn't logged at every check. */
   readonly #warnings = new Map<string, string>()
-  /** Of processes with earlier settings. */
+  /** Pending shutdowns of processes whose settings have changed. */
   readonly #stops = new Set<Promise<void>>()
   #isFirstUpdate = true
   readonly #id = randomUUID()
-  /** Sends `#id` on each connection, once the status files are true. Commands can't tell that from a file or a process id. */
+  /**
+   * Loopback server that replies to each connection with `#id` once the status files are up to
+   * date. Commands could not determine that from a file or a process id.
+   */
   readonly #server = createServer((socket) => {
     socket.on('error', () => {})
     void this.#check().then(() => socket.end(this.#id, () => socket.destroy()))
@@ -48,7 +58,7 @@ export class SyncDaemon implements Part {
     )
   }
 
-  /** Creates a daemon with a log of its own, beside a node. */
+  /** Creates a daemon with its own logger, for running alongside a node. */
   static async withOwnLog(
     components: Omit<SyncDaemonComponents, 'log'>,
     { level, format }: Required<Pick<LogInit, 'level' | 'format'>>,
@@ -56,6 +66,10 @@ export class SyncDaemon implements Part {
     return new SyncDaemon({ ...components, log: await createLog({ level, format }) })
   }
 
+  /**
+   * Starts the status server and the messenger, and spawns a process for each pair that is not
+   * paused.
+   */
   async start(): Promise<void> {
     await once(this.#server.listen(0, '127.0.0.1'), 'listening')
     await this.#messenger.start()
@@ -63,6 +77,7 @@ export class SyncDaemon implements Part {
     await this.#pairsWatcher.settled()
   }
 
+  /** Stops the daemon and all of its sync processes. */
   async stop(): Promise<void> {
     this.#server.close()
     await this.#messenger.stop()
@@ -70,7 +85,7 @@ export class SyncDaemon implements Part {
     await Promise.all([...this.#stops, ...this.#live().map((live) => live.stop())])
   }
 
-  /** Makes a pass over the pair soon, because its question has an answer. */
+  /** Schedules a pass for a pair whose question has been answered. */
   wake(id: string): void {
     this.#pairs.get(id)?.live?.wake()
   }

@@ -1,4 +1,7 @@
-/** What a user does with the local trash of a pair. A pass may run meanwhile, also in another process. */
+/**
+ * Implements the user's operations on a pair's local trash. A pass may run concurrently, even in
+ * another process.
+ */
 import { posix } from 'node:path'
 import { type AbortOptions, DpsError, systemClock } from '../../base/index.js'
 import { ApiRemote, FolderDisk, type SyncClient } from '../adapters/index.js'
@@ -15,20 +18,24 @@ import { entriesBelow, takeAway } from './local-trash.js'
 import type { SyncPair } from './pair-files.js'
 import { isRealFolder, TrashReceipts } from './trash-receipts.js'
 
-/** A file or symlink. Paths are relative to the local folder. */
+/** A file or symlink in the local trash. Paths are relative to the local folder. */
 export interface TrashedFile {
-  /** Where it was before. */
+  /** Original path of the file. */
   path: string
-  /** Where it is now. */
+  /** Current path of the file, in the trash or among the rescued files. */
   place: string
-  /** The name of its folder in the trash, like `2026-12-26T1405Z`. */
+  /** Name of its folder in the trash, such as `2026-12-26T1405Z`. */
   version: string
-  /** The minute in which it came there, in milliseconds since the epoch. NaN if the folder has another name. */
+  /**
+   * The minute in which the file was trashed, in milliseconds since the epoch. NaN if its folder's
+   * name is not a timestamp.
+   */
   atMs: number
   stat: DiskStat
   isRescued: boolean
 }
 
+/** Lists, restores and deletes the files in a pair's local trash. */
 export class TrashContents {
   readonly #pair: SyncPair
   readonly #disk: FolderDisk
@@ -40,7 +47,11 @@ export class TrashContents {
     this.#local = new LocalFolder(this.#disk, systemClock)
   }
 
-  /** @throws FAILED_PRECONDITION if the folder has no `.dps-sync`, for example because its disk is not mounted */
+  /**
+   * Opens the local trash of a pair.
+   * @throws FAILED_PRECONDITION if the folder has no `.dps-sync`, for example because its disk is
+   *   not mounted
+   */
   static open(pair: SyncPair): TrashContents {
     const contents = new TrashContents(pair)
     if (isRealFolder(contents.#disk, STATE_FOLDER)) return contents
@@ -48,7 +59,7 @@ export class TrashContents {
     throw new DpsError('FAILED_PRECONDITION', message, { hint: 'see: dps-node sync status' })
   }
 
-  /** The newest first. */
+  /** Lists the trashed and rescued files, newest first. */
   async list(options: AbortOptions): Promise<TrashedFile[]> {
     const files: TrashedFile[] = []
     for (const top of [TRASH, RESCUED]) {
@@ -59,15 +70,18 @@ export class TrashContents {
         files.push({ path, place, version, atMs, stat, isRescued: top === RESCUED })
       }
     }
-    // A file that comes twice within a minute gets the folder with the first free number, so that doesn't tell the order.
+    // A file that is trashed twice within a minute goes to the first free numbered folder, so the
+    // number does not give the order.
     return files.sort((a, b) => (b.atMs || 0) - (a.atMs || 0) || b.stat.ctimeMs - a.stat.ctimeMs)
   }
 
   /**
-   * Moves a file out of the trash, with its owner and attributes. Missing folders are created for their owner alone, because
-   * the former ones may have protected the file.
+   * Moves a file out of the trash, preserving its owner and attributes. Missing parent folders are
+   * created with owner-only access, because the original folders may have restricted access to the
+   * file.
    *
-   * @throws ALREADY_EXISTS if anything has the name; FAILED_PRECONDITION if the way to it has a symlink or a file
+   * @throws ALREADY_EXISTS if the destination exists
+   * @throws FAILED_PRECONDITION if one of its parents is a symlink or a file
    */
   async restore({ place, stat }: TrashedFile, to: string): Promise<void> {
     const disk = this.#disk
@@ -105,11 +119,12 @@ export class TrashContents {
   }
 
   /**
-   * Reads the files, and returns those whose bytes the drive is not known to have got: without a receipt, changed since
-   * then, or from before a restore of the drive.
+   * Hashes the files, and returns those whose content the drive is not known to have received:
+   * files that have no receipt, have changed since their receipt, or were trashed before the drive
+   * was restored.
    *
-   * @returns undefined while the drive can't read all that it has
-   * @throws if the drive doesn't answer
+   * @returns those files, or undefined while the drive has unreadable data
+   * @throws if the drive does not respond
    */
   async unsent(
     files: readonly TrashedFile[],
@@ -139,12 +154,15 @@ export class TrashContents {
     return unsent
   }
 
-  /** Deletes those of the files that are still as they were listed. @returns them */
+  /**
+   * Deletes the given files unless they have changed since they were listed, and returns those that
+   * were deleted.
+   */
   delete(files: readonly TrashedFile[]): TrashedFile[] {
     const disk = this.#disk
     return files.filter(({ place, stat }) => {
       const now = isRealFolder(disk, posix.dirname(place)) ? disk.stat(place) : undefined
-      // Deleting another name of the file has changed its ctime.
+      // Ignore ctime, because deleting another hard link to the file changes it.
       if (!now || !isSameStamp(now, { ...stat, ctimeMs: now.ctimeMs })) return false
       takeAway(disk, place, () => disk.unlink(place))
       return true

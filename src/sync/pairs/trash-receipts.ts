@@ -1,18 +1,25 @@
 /**
- * A receipt says that the drive had the bytes of a file in the local trash. Each folder of the trash has a file with one
- * receipt in each line. It is not synced to the disk: a file without a receipt only stays longer.
+ * Stores trash receipts, which record that the drive has received the content of a file in the
+ * local trash. Each trash folder has a file with one receipt per line. These files are not fsynced,
+ * because losing a receipt only means that a file is kept longer.
  */
 import { appendFileSync, mkdirSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { type AbortOptions, yieldEvery } from '../../base/index.js'
 import { RECEIPTS, type SyncDisk, TRASH, type TrashReceipt, trashTimeOf } from '../engine/index.js'
 
-/** What a file takes beside its bytes, at most: the rest of its last block, a folder, and a file of receipts. */
+/**
+ * Maximum disk overhead of a trashed file, in bytes: the rest of its last block, a folder and a
+ * receipts file.
+ */
 const OVERHEAD_BYTES = 12 * 1024
 
 type Disk = Pick<SyncDisk, 'stat' | 'names'>
 
-/** False if the path, or a folder above it, is a symlink. That may lead to files which sync must not touch. */
+/**
+ * Checks that a path and all of its ancestors are folders rather than symlinks, which could lead to
+ * files that sync must not touch.
+ */
 export function isRealFolder(disk: Disk, path: string): boolean {
   const names = path.split('/')
   return names.every((_, at) => disk.stat(names.slice(0, at + 1).join('/'))?.kind === 'folder')
@@ -24,22 +31,31 @@ interface Amount {
 }
 
 interface Folder extends Amount {
-  /** How many of its files have a newer version in the trash. */
+  /** Number of files in this folder that have a newer version in the trash. */
   earlier: number
-  /** The receipts that were not taken yet, by path, the oldest first. Only in memory once the folder has had its turn. */
+  /**
+   * Receipts that have not been taken yet, keyed by path, oldest first. They are loaded only once
+   * `take` reaches this folder.
+   */
   left?: Map<string, TrashReceipt>
 }
 
-/** The files with receipts. The user may have deleted some since they were counted. */
+/**
+ * Running totals of the trashed files that have receipts. The user may have deleted some of them
+ * since they were counted.
+ */
 class Tally implements Amount {
   files = 0
   sizeBytes = 0
-  /** By the names in the trash, the one with the oldest last receipt first. */
+  /**
+   * Totals per trash folder, keyed by name and ordered by the time of their last receipt, oldest
+   * first.
+   */
   readonly folders = new Map<string, Folder>()
-  /** The folder with the newest version, by the path that a file had before it came to the trash. */
+  /** Maps each original path to the trash folder that holds its newest version. */
   readonly #newest = new Map<string, Folder>()
 
-  /** Counts the newest version of a file. */
+  /** Adds a file to the totals as the newest version of its path. */
   add(receipt: TrashReceipt): void {
     const name = folderOf(receipt)
     const folder = this.folders.get(name) ?? { files: 0, sizeBytes: 0, earlier: 0 }
@@ -80,11 +96,18 @@ class Tally implements Amount {
   }
 }
 
+/**
+ * Stores and counts the receipts of a pair's local trash, and chooses the order in which files are
+ * deleted early.
+ */
 export class TrashReceipts {
   readonly #path: string
   readonly #disk: Disk
   #tally = new Tally()
-  /** Receipts for which the disk had no room, by folder. Their files are needed most to make room. */
+  /**
+   * Receipts that could not be written because the disk was full, keyed by folder. They are kept in
+   * memory, because that is when their files most need to be deleted.
+   */
   readonly #unwritten = new Map<string, TrashReceipt[]>()
   isCounted = false
 
@@ -93,20 +116,27 @@ export class TrashReceipts {
     this.#disk = disk
   }
 
+  /** Number of trash folders that contain files with receipts. */
   get folders(): number {
     return this.#tally.folders.size
   }
 
-  /** The sum of the sizes of the files with receipts. */
+  /** Total size, in bytes, of the files with receipts. */
   get sizeBytes(): number {
     return this.#tally.sizeBytes
   }
 
-  /** The space that they take at most. */
+  /**
+   * Upper bound of the disk space, in bytes, that the files with receipts use, including overhead.
+   */
   get bytes(): number {
     return takenBytes(this.#tally)
   }
 
+  /**
+   * Returns the maximum disk space, in bytes, that files with receipts use in the selected trash
+   * folders.
+   */
   bytesIn(isWanted: (name: string) => boolean): number {
     return [...this.#tally.folders].reduce(
       (sum, [name, folder]) => sum + (isWanted(name) ? takenBytes(folder) : 0),
@@ -114,6 +144,7 @@ export class TrashReceipts {
     )
   }
 
+  /** Appends a receipt to its folder's file, or keeps it in memory if that fails. */
   add(receipt: TrashReceipt): void {
     const name = folderOf(receipt)
     if (!this.#append(name, receipt)) {
@@ -123,7 +154,10 @@ export class TrashReceipts {
     this.#tally.add(receipt)
   }
 
-  /** Reads all receipts, and deletes those whose files are gone. */
+  /**
+   * Recomputes the totals from all receipts, and deletes the receipt files of folders whose files
+   * are all gone.
+   */
   async count({ signal }: AbortOptions): Promise<void> {
     const disk = this.#disk
     const turn = yieldEvery(200)
@@ -155,8 +189,9 @@ export class TrashReceipts {
   }
 
   /**
-   * Yields the receipts of the wanted folders: first those of files that have a newer version in the trash, then the
-   * others, both from the oldest on. Each one is used up when the caller asks for the next.
+   * Yields the receipts of the selected folders in deletion order: first files that have a newer
+   * version in the trash, then the rest, each group oldest first. A receipt is consumed when the
+   * caller requests the next one.
    */
   *take(isWanted: (name: string) => boolean): Generator<TrashReceipt> {
     const tally = this.#tally
@@ -176,13 +211,16 @@ export class TrashReceipts {
     }
   }
 
-  /** @returns false if the disk is full, or something else is in the place of the file */
+  /**
+   * Appends a receipt to the receipts file of a trash folder.
+   * @returns false if the disk is full, or something other than a regular file is at that path
+   */
   #append(name: string, receipt: TrashReceipt): boolean {
     try {
       if (!this.#disk.stat(RECEIPTS)) mkdirSync(this.#path, { mode: 0o700 })
       const kind = this.#disk.stat(`${RECEIPTS}/${name}`)?.kind ?? 'file'
       if (kind !== 'file' || !isRealFolder(this.#disk, RECEIPTS)) return false
-      // The line before may be incomplete.
+      // Start with a newline, because the previous line may be incomplete.
       appendFileSync(join(this.#path, name), `\n${JSON.stringify(receipt)}`, { mode: 0o600 })
       return true
     } catch {
@@ -200,7 +238,7 @@ export class TrashReceipts {
     if (this.#hasFile(name)) rmSync(join(this.#path, name), { force: true })
   }
 
-  /** The last receipt for each path in one folder of the trash. */
+  /** Returns the latest receipt for each path in one trash folder. */
   read(name: string): TrashReceipt[] {
     const text = this.#hasFile(name) ? readFileSync(join(this.#path, name), 'utf8') : ''
     const all = [...text.split('\n').flatMap(receiptIn), ...(this.#unwritten.get(name) ?? [])]
@@ -224,7 +262,7 @@ function folderOf({ path }: TrashReceipt): string {
   return path.slice(TRASH.length + 1, path.indexOf('/', TRASH.length + 1))
 }
 
-/** None for a damaged line. */
+/** Parses one line into a list with a single receipt, or an empty list if the line is corrupt. */
 function receiptIn(line: string): TrashReceipt[] {
   if (line === '') return []
   try {

@@ -1,4 +1,4 @@
-/** What a plan consists of, and what each part of it does to the tree. */
+/** Defines the actions and corrections that make up a plan, and their effects on the tree. */
 import {
   changed,
   type ItemPlace,
@@ -15,41 +15,50 @@ import {
 } from './entry.js'
 import type { SyncTree } from './tree.js'
 
-/** A change of the disk or the cluster. `side` is the one that changes. */
+/** A change to the local folder or the cluster. `side` is the side that changes. */
 export type SyncAction = { item: SyncItem; side: Side } & (
   | {
       /**
+       * The kind of change.
+       *
        * - `create`, `update`: copies the item from the other side
-       * - `repair`: uploads a file again whose bytes the cluster has lost
-       * - `attributes`: sets the time and the executable bit
-       * - `remove`: a local item goes to the local trash; a remote folder goes with everything below it
+       * - `repair`: uploads a file again because the cluster has lost its content
+       * - `attributes`: sets the modification time and the executable bit
+       * - `remove`: moves a local item to the local trash, or removes a remote item with everything
+       *   below it
        * - `evict`: deletes the local copy of an item that is not selected
        */
       type: 'create' | 'update' | 'repair' | 'attributes' | 'remove' | 'evict'
     }
-  /** `conflict` moves a file away and makes it an item of its own, so that the other side's file can take its name. */
+  /**
+   * `conflict` renames a file and turns it into a separate item, so that the other side's file can
+   * take its name.
+   */
   | { type: 'move' | 'conflict'; to: ItemPlace }
 )
 
-/** Whether the action copies the item from the other side. */
+/** Checks whether an action copies the item from the other side. */
 export function isTransfer({ type }: SyncAction): boolean {
   return type === 'create' || type === 'update' || type === 'repair'
 }
 
-/** A change of the tree alone. */
+/** A change that affects only the tree, and no files. */
 export type Correction =
-  /** A local and a remote item with the same path become one. */
+  /** Merges a local item and a remote item that have the same path into one item. */
   | { type: 'join'; local: SyncItem; remote: SyncItem }
   /**
-   * - `agree`: what is equal on both sides becomes the base
-   * - `forget`: drops the base, so that nothing is removed or replaced because of it
-   * - `yield`: gives up a local move
-   * - `split`: makes the local item, with all below it, a new one. The remote item stays as it is
-   * - `unlist`: drops what is known below a remote folder that is not synced
+   * Corrections that apply to a single item.
+   *
+   * - `agree`: makes whatever is equal on both sides the new base
+   * - `forget`: drops the base, so that it cannot cause a removal or replacement
+   * - `yield`: abandons a local move in favour of the remote location
+   * - `split`: turns the local item and its descendants into new items, and leaves the remote item
+   *   unchanged
+   * - `unlist`: drops the known contents of a remote folder that is not synced
    */
   | { type: 'agree' | 'forget' | 'yield' | 'split' | 'unlist'; item: SyncItem }
 
-/** Applies a correction of a plan. It changes only the tree, and no file. */
+/** Applies one of a plan's corrections to the tree, without touching any file. */
 export function correct(tree: SyncTree, correction: Correction): void {
   if (correction.type === 'join') {
     join(tree, correction.local, correction.remote)
@@ -66,7 +75,10 @@ export function correct(tree: SyncTree, correction: Correction): void {
   }
 }
 
-/** The item that has a base stays. At most one of the two has one. */
+/**
+ * Merges a local-only item and a remote-only item. At most one of them has a base, and that one is
+ * kept.
+ */
 function join(tree: SyncTree, local: SyncItem, remote: SyncItem): void {
   const [from, to, side] = remote.base
     ? [local, remote, 'local' as const]
@@ -99,12 +111,15 @@ function takeLocalFacts(tree: SyncTree, from: SyncItem, to: SyncItem): void {
   if (from.folder) tree.setGaps(to, from.folder)
 }
 
-/** The base with everything that is equal on both sides. Both must have the item. */
+/**
+ * Returns the item's base, updated with every property on which both sides agree. The item must
+ * exist on both sides.
+ */
 export function agreedEntry({ base: before, local, remote }: SyncItem): SyncEntry | undefined {
   if (isSameEntry(local!, remote!)) return remote
   const hasSameContent = isSameContent(local!, remote!)
   if (before === undefined && !hasSameContent) return undefined
-  // With such a first base, the cluster's place and time win, and so does an executable bit.
+  // With this initial base, the cluster's location and time win, and so does a set executable bit.
   const base = before ?? changed(local!, { mode: withExecutable(local!.mode, false) })
   const { parent, name } = isSamePlace(local!, remote!) ? remote! : base
   return changed(hasSameContent ? remote! : base, {
@@ -115,7 +130,10 @@ export function agreedEntry({ base: before, local, remote }: SyncItem): SyncEntr
   })
 }
 
-/** The entry that `create`, `update`, `repair` or `attributes` gives to its side. */
+/**
+ * Returns the entry that a `create`, `update`, `repair` or `attributes` action should produce on
+ * its side.
+ */
 export function wantedEntry({ type, item, side }: SyncAction): SyncEntry {
   const source = item[otherSide(side)]!
   const own = item[side]
@@ -132,9 +150,9 @@ export function wantedEntry({ type, item, side }: SyncAction): SyncEntry {
 }
 
 /**
- * Changes the tree as the action has changed its side.
+ * Updates the tree to reflect a completed action.
  *
- * @returns the item that has the changed entry. It is a new one after a local `conflict`
+ * @returns the item that holds the changed entry, which is a new item after a local `conflict`
  */
 export function recordAction(tree: SyncTree, action: SyncAction): SyncItem {
   const { item, side } = action

@@ -1,13 +1,24 @@
-/** Remembers the states that a file had before, so that a step back to one of them can be told from a change. */
+/**
+ * Remembers a file's earlier states, so that a rollback to one of them can be distinguished from an
+ * edit.
+ */
 import type { EarlierState, SyncEntry, SyncItem } from './entry.js'
 
-/** For each file. A state takes about 30 bytes in the database. */
+/**
+ * Maximum number of earlier states kept per file. Each state takes about 30 bytes in the database.
+ */
 const STATES_MAX = 16
 const HASH_CHARS = 8
-/** Archives round times down to seconds, and FAT to two. */
+/**
+ * Tolerance for rounded modification times. Archives round down to whole seconds, and FAT to two
+ * seconds.
+ */
 const ROUNDING_MS = 2_000
 
-/** Beyond the limit, the state that lasted for the shortest time goes, because the fewest backups have it. */
+/**
+ * Adds a state to a file's history. If the history is full, the shortest-lived state is dropped,
+ * because it is the least likely to be in a backup.
+ */
 export function rememberState(item: SyncItem, { kind, content, mtimeMs }: SyncEntry): void {
   if (kind !== 'file' || content === undefined) return
   const states: EarlierState[] = [...(item.earlier ?? []), [content.slice(0, HASH_CHARS), mtimeMs]]
@@ -19,8 +30,9 @@ export function rememberState(item: SyncItem, { kind, content, mtimeMs }: SyncEn
 }
 
 /**
- * Whether the file had this content and this modification time before. The time must match too, because a program that
- * writes an earlier text again, as `git checkout` does, makes a real change.
+ * Checks whether the file previously had both this content and this modification time. The time
+ * must match too, because a program that rewrites earlier content, as `git checkout` does, is
+ * making a real change.
  */
 export function isEarlierState({ earlier = [] }: SyncItem, entry: SyncEntry): boolean {
   return earlier.some(
@@ -28,7 +40,10 @@ export function isEarlierState({ earlier = [] }: SyncItem, entry: SyncEntry): bo
   )
 }
 
-/** Whether {@link isEarlierState} may be true once the file has been read. */
+/**
+ * Checks whether {@link isEarlierState} could be true once the file has been hashed, based on its
+ * modification time alone.
+ */
 export function mayBeEarlierState({ earlier = [] }: SyncItem, entry: SyncEntry): boolean {
   return earlier.some(([, mtimeMs]) => hasTime(entry, mtimeMs))
 }

@@ -1,8 +1,9 @@
-/** The items of a pair, and what is known about each. */
+/** Defines the items of a pair, and the states that are recorded for each of them. */
 
 export type Side = 'local' | 'remote'
 export const SIDES: readonly Side[] = ['local', 'remote']
 
+/** Returns `remote` for `local`, and vice versa. */
 export function otherSide(side: Side): Side {
   return side === 'local' ? 'remote' : 'local'
 }
@@ -12,24 +13,37 @@ export interface ItemPlace {
   readonly name: string
 }
 
-/** One state of an item. Equal states share one object. */
+/**
+ * An immutable state of an item. When an item's base, local and remote states are equal, they share
+ * one object.
+ */
 export interface SyncEntry extends ItemPlace {
   readonly kind: 'file' | 'symlink' | 'folder'
   /**
-   * The SHA-256 of a file in base64, the target of a symlink, or '' for a folder. Undefined for a local file that wasn't
-   * read since it changed. Equal to `cid` while the hash of a remote file is unknown.
+   * The base64 SHA-256 of a file, the target of a symlink, or '' for a folder. Undefined for a
+   * local file that has not been hashed since it changed. Equal to `cid` while the hash of a remote
+   * file is unknown.
    */
   readonly content: string | undefined
-  /** Only for a remote file of which the cluster doesn't know the SHA-256. */
+  /** CID of the file. Set only if the cluster does not know the file's SHA-256. */
   readonly cid: string | undefined
   readonly sizeBytes: number
-  /** Permission bits. New entries get all of them; afterwards only the executable bit of files is compared. */
+  /**
+   * Permission bits. All of them are copied to a new entry, but afterwards only the executable bit
+   * of files is compared.
+   */
   readonly mode: number
-  /** Whole milliseconds since the epoch, also if the local disk stores less. 0 unless it is a file. */
+  /**
+   * Modification time in whole milliseconds since the epoch, even if the local disk is less
+   * precise. 0 for anything but a file.
+   */
   readonly mtimeMs: number
 }
 
-/** Most entries have no `cid`, and no room for one. See {@link SyncItem} for the numbers. */
+/**
+ * Compact representation of an entry, which allocates `cid` only if it is set. See {@link SyncItem}
+ * for the memory costs.
+ */
 class Entry implements SyncEntry {
   readonly parent: SyncItem
   readonly name: string
@@ -52,63 +66,89 @@ class Entry implements SyncEntry {
   }
 }
 
-/** An entry with these values that takes less memory than an object literal. */
+/** Creates an entry with the given values, which uses less memory than an object literal. */
 export function newEntry(values: SyncEntry): SyncEntry {
   return new Entry(values)
 }
 
-/** The beginning of a file's `content`, and its time. */
+/** An earlier state of a file, as a prefix of its `content` hash and its modification time. */
 export type EarlierState = readonly [hash: string, mtimeMs: number]
 
-/** An inode number, or a file id of Windows. It is a bigint if and only if a number would round it, so `===` compares two. */
+/**
+ * An inode number or Windows file id. It is a bigint if and only if a number cannot represent it
+ * exactly, so two values can be compared with `===`.
+ */
 export type InodeNumber = number | bigint
 
+/** The local and remote children of a folder item, and the state of its listings. */
 export class FolderContents {
-  /** By name, as the local file system compares names. */
+  /** The local children, keyed by name as the local file system compares names. */
   readonly local = new Map<string, SyncItem>()
-  /** The remote children that are not in `local` with the same name. Use `SyncTree.child` and `children` for all. */
+  /**
+   * The remote children that are not in `local` under the same name. Use `SyncTree.child` and
+   * `SyncTree.children` to access all remote children.
+   */
   readonly remoteOnly = new Map<string, SyncItem>()
-  /** The number of all remote children. */
+  /** Total number of remote children. */
   remoteCount = 0
-  /** The version of the remote folder for which its children are complete. 0: it was never listed. */
+  /**
+   * Version of the remote folder at which its children were last listed completely, or 0 if it was
+   * never listed.
+   */
   listedVersion = 0
-  /** Names on the disk that are no items, each with the reason. The reason is empty if the name is ignored. */
+  /**
+   * Local names that are not tracked as items, each with the reason. The reason is empty if the
+   * name is ignored.
+   */
   skipped: ReadonlyMap<string, string> | undefined
-  /** Why the local folder couldn't be listed. `local` is then what it was before. */
+  /**
+   * Reason why the local folder could not be listed. If it is set, `local` holds the previous
+   * listing.
+   */
   unreadable: string | undefined
 }
 
 /**
- * A file, symlink or folder. It stays the same item through moves and new contents on both sides.
+ * A file, symlink or folder in a pair. An item keeps its identity when it is moved or modified on
+ * either side.
  *
- * Each field costs 8 bytes for each file, but a `declare`d one only where it is set. The numbers get their first values
- * in the constructor: V8 would give a field that begins as a number 16 more bytes in all items, once one item has a
- * value beyond 31 bits there.
+ * Each field costs 8 bytes per file, but a `declare`d field costs memory only where it is set.
+ * Numeric fields are initialised in the constructor, because V8 would use 16 more bytes in every
+ * item for a field that starts as a number, as soon as one item stores a value beyond 31 bits in
+ * it.
  */
 export class SyncItem {
-  /** Identifies the item in the database of the pair. */
+  /** Key of the item in the pair's database. */
   readonly key: number
-  /** Undefined for a file or symlink. */
+  /** The item's children if it is a folder, or undefined for a file or symlink. */
   readonly folder: FolderContents | undefined
   /** The state on which both sides last agreed. */
   base: SyncEntry | undefined
-  /** The last observations. Undefined: it wasn't there. */
+  /** The last observed state on each side, or undefined if the item was absent there. */
   local: SyncEntry | undefined
   remote: SyncEntry | undefined
-  /** The id and version in the cluster. -1 if it has no id. */
+  /** The item's id and version in the cluster. The id is -1 if it has none. */
   id: number
   version: number
-  /** Only for `ItemsById`. */
+  /** Next item in the same hash bucket. Used only by `ItemsById`. */
   nextInChain: SyncItem | undefined
-  /** From the last `stat`. For a folder, `diskMtimeMs` is the time of its creation. */
+  /**
+   * Inode number and times from the last `stat`. For a folder, `diskMtimeMs` is its creation time.
+   */
   inode: InodeNumber
   diskMtimeMs: number
   ctimeMs: number
-  /** Only for `PairState`: the checksum of the item's record in the database, or 0 if it has none. */
+  /**
+   * Checksum of the item's record in the database, or 0 if it has no record. Used only by
+   * `PairState`.
+   */
   checksum: number
-  /** As JSON, which takes a sixth of the memory of the arrays. */
+  /** The earlier states, stored as JSON because that takes a sixth of the memory of the arrays. */
   declare private earlierJson: string | undefined
-  /** During a merge in which the local file may be the newer one: the version of its last base, or 0 if that is unknown. */
+  /**
+   * Remote version of the item's last base, or 0 if it is unknown. Set only during a merge in which
+   * the local file may be the newer one.
+   */
   declare formerVersion: number | undefined
 
   constructor(key: number, isFolder: boolean) {
@@ -118,7 +158,7 @@ export class SyncItem {
     this.inode = this.version = this.diskMtimeMs = this.ctimeMs = this.checksum = 0
   }
 
-  /** Former bases of a file, the oldest first. */
+  /** Previous bases of a file, oldest first. */
   get earlier(): readonly EarlierState[] | undefined {
     return this.earlierJson === undefined ? undefined : JSON.parse(this.earlierJson)
   }
@@ -128,7 +168,7 @@ export class SyncItem {
   }
 }
 
-/** A copy with other values. */
+/** Returns a copy of an entry with the given fields replaced. */
 export function changed(entry: SyncEntry, to: Partial<SyncEntry>): SyncEntry {
   return newEntry({
     parent: to.parent ?? entry.parent,
@@ -142,33 +182,47 @@ export function changed(entry: SyncEntry, to: Partial<SyncEntry>): SyncEntry {
   })
 }
 
+/** Returns a copy of an entry with a different parent and name. */
 export function placedAt(entry: SyncEntry, { parent, name }: ItemPlace): SyncEntry {
   return changed(entry, { parent, name })
 }
 
+/** Checks whether two locations have the same parent and exactly the same name. */
 export function isSamePlace(a: ItemPlace, b: ItemPlace): boolean {
   return a.parent === b.parent && a.name === b.name
 }
 
-/** False while the content of a local file is unknown. */
+/**
+ * Checks whether two entries have the same kind and content. Returns false if a local file has not
+ * been hashed yet.
+ */
 export function isSameContent(a: SyncEntry, b: SyncEntry): boolean {
   return a.kind === b.kind && a.content !== undefined && a.content === b.content
 }
 
+/** Checks whether an entry is a regular file that its owner may execute. */
 export function isExecutable({ kind, mode }: SyncEntry): boolean {
   return kind === 'file' && (mode & 0o100) !== 0
 }
 
-/** Sets or clears the executable bits of a mode. They are set for the owner, and for all who may read the file. */
+/**
+ * Sets or clears the executable bits of a mode. They are set for the owner and for everyone who may
+ * read the file.
+ */
 export function withExecutable(mode: number, executable: boolean): number {
   if (((mode & 0o100) !== 0) === executable) return mode
   return executable ? mode | 0o100 | ((mode & 0o444) >> 2) : mode & ~0o111
 }
 
+/**
+ * Checks whether two entries have the same executable bit and modification time, which are the
+ * attributes that sync compares.
+ */
 export function isSameAttributes(a: SyncEntry, b: SyncEntry): boolean {
   return isExecutable(a) === isExecutable(b) && a.mtimeMs === b.mtimeMs
 }
 
+/** Checks whether two entries have the same location, content and attributes. */
 export function isSameEntry(a: SyncEntry, b: SyncEntry): boolean {
   return a === b || (isSamePlace(a, b) && isSameContent(a, b) && isSameAttributes(a, b))
 }

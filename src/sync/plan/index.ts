@@ -1,4 +1,4 @@
-/** The three trees of a pair, and the planner that compares them. Pure. */
+/** The base, local and remote trees of a pair, and the planner that compares them. Does no I/O. */
 export { correct, isTransfer, recordAction, type SyncAction, wantedEntry } from './actions.js'
 export { isEarlierState, mayBeEarlierState } from './earlier.js'
 export {

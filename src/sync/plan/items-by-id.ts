@@ -3,20 +3,21 @@ import type { SyncItem } from './entry.js'
 const CHAIN_ITEMS_MEAN_MAX = 2
 
 /**
- * Finds items by their `id`, which must not change while they are in here. A hash table that chains the items
- * themselves: it takes 12 to 16 bytes for each, where a `Map` takes 28 to 56.
+ * An intrusive hash table that finds items by their `id`, which must not change while an item is in
+ * the table. It uses 12 to 16 bytes per item, compared with 28 to 56 for a `Map`.
  */
 export class ItemsById {
   #chains: (SyncItem | undefined)[] = [undefined]
   #size = 0
 
+  /** Returns the item with this id, or undefined if there is none. */
   get(id: number): SyncItem | undefined {
     let item = this.#chains[id % this.#chains.length]
     while (item && item.id !== id) item = item.nextInChain
     return item
   }
 
-  /** Takes the place of another item with this id. */
+  /** Adds an item, replacing any other item with the same id. */
   add(item: SyncItem): void {
     const other = this.get(item.id)
     if (other) this.delete(other)
@@ -24,7 +25,7 @@ export class ItemsById {
     this.#link(item)
   }
 
-  /** Does nothing if the item is not in here. */
+  /** Removes an item. Does nothing if the item is not in the table. */
   delete(item: SyncItem): void {
     if (this.get(item.id) !== item) return
     const at = item.id % this.#chains.length

@@ -1,4 +1,7 @@
-/** The names that sync gives to items. */
+/**
+ * Generates and parses the names of conflict copies, and the interim names that are used during
+ * moves.
+ */
 
 import { parseConflictName } from '../../base/index.js'
 
@@ -7,15 +10,20 @@ export { IGNORE_FILE } from '../../base/index.js'
 const NAME_BYTES_MAX = 255
 const INTERIM = '.dps-moving-'
 const INTERIM_HEADS = /(?<=^|\/)\.dps-moving-[^./]+\.(?!\.{0,2}(?:\/|$))/g
-/** A longer ending is taken for a part of the name. */
+/**
+ * Matches a file extension of up to 16 characters. A longer suffix is treated as part of the name.
+ */
 const EXTENSION = /(?<=.)\.[^. ]{1,16}$/s
 
-/** Whether it is a name like `plan (conflict, laptop, 2026-12-26).txt`. */
+/**
+ * Checks whether a name is that of a conflict copy, such as
+ * `plan (conflict, laptop, 2026-12-26).txt`.
+ */
 export function isConflictName(name: string): boolean {
   return parseConflictName(name) !== undefined
 }
 
-/** Whether it is the name of a conflict copy that this computer has made. */
+/** Checks whether a name is that of a conflict copy created by the given device. */
 export function isCopyBy(device: string, name: string): boolean {
   return parseConflictName(name)?.device === deviceInName(device)
 }
@@ -24,16 +32,17 @@ function deviceInName(device: string): string {
   return shortened(device.replace(/[^\p{L}\p{N}_-]+/gu, '-'), 40)
 }
 
-/** The name of which this one is a conflict copy, or the name itself. */
+/** Returns the original name of a conflict copy. Any other name is returned unchanged. */
 export function originalName(name: string): string {
   return parseConflictName(name)?.original ?? name
 }
 
 /**
- * The name for a conflict copy. It has at most 255 bytes, and the copy of a copy gets no longer name.
+ * Returns the name for a conflict copy, which is at most 255 bytes long. For a copy of a copy, the
+ * existing conflict suffix is replaced rather than extended.
  *
- * @param label.day like `2026-12-26`
- * @param number 1 for the first copy of this device and day
+ * @param label.day a date such as `2026-12-26`
+ * @param number 1 for this device's first copy on that day
  */
 export function conflictName(
   { name, isFolder }: { name: string; isFolder: boolean },
@@ -54,22 +63,28 @@ function shortened(text: string, bytesMax: number): string {
   return characters.join('')
 }
 
-/** Like `.dps-moving-1f0c99ab-`. An item has an interim name for a moment if two items swap their names. */
+/**
+ * Returns the prefix of a pair's interim names, such as `.dps-moving-1f0c99ab-`. An item briefly
+ * gets an interim name when two items swap names.
+ */
 export function interimPrefix(pairId: string): string {
   return `${INTERIM}${pairId.slice(0, 8)}-`
 }
 
-/** Like `.dps-moving-1f0c99ab-7.plan.txt`. @param head begins with an {@link interimPrefix}, and has no further dot */
+/**
+ * Returns an interim name for an item, such as `.dps-moving-1f0c99ab-7.plan.txt`.
+ * @param head must start with an {@link interimPrefix} and contain no other dot
+ */
 export function interimName(head: string, name: string): string {
   return shortened(`${head}.${withoutInterimNames(name)}`, NAME_BYTES_MAX)
 }
 
-/** The path as it was before its items got interim names. */
+/** Returns a path with each interim name replaced by the original name. */
 export function withoutInterimNames(path: string): string {
   return path.replace(INTERIM_HEADS, '')
 }
 
-/** Whether it is an interim name of any pair. */
+/** Checks whether a name is an interim name of any pair. */
 export function isInterimName(name: string): boolean {
   return name.startsWith(INTERIM)
 }

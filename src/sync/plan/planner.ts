@@ -1,8 +1,27 @@
 /**
- * Decides what makes the two sides of a pair equal. Pure.
+ * Computes the actions that make the two sides of a pair identical. The planner does no I/O and
+ * does not modify the tree.
  *
- * A plan has only actions that are possible now and don't depend on each other. The caller carries them out and plans
- * again, until nothing is left.
+ * It performs a three-way merge. For each unsettled item, the local and remote states are compared
+ * with the base, which is the state on which both sides last agreed. Items keep their identity when
+ * they move, so location, content and attributes are merged separately.
+ *
+ * A plan contains only actions that are possible now and do not depend on each other. The caller
+ * executes them and plans again until nothing is left. Multi-step changes, such as swapping two
+ * names through an interim name, emerge from successive plans, so no pending work has to be saved
+ * and a crash between steps is harmless.
+ *
+ * Conflicts are resolved without comparing clocks, and without losing data:
+ *
+ * - A modification or a move wins over a removal.
+ * - If both sides changed a file's content, both versions are kept and one becomes a conflict copy.
+ * - If both sides moved an item, the cluster's move wins.
+ * - An item without a base is never treated as removed, so dropping a base is the safe fallback
+ *   when in doubt.
+ *
+ * Some decisions only change the tree. They are returned as corrections, which invalidate the rest
+ * of the plan. The number of files per plan is limited (see `CLASS_FILES_MAX`), so that a small
+ * change does not wait behind a large backlog.
  */
 import {
   agreedEntry,
@@ -36,83 +55,145 @@ import {
 import type { SyncTree } from './tree.js'
 
 /**
- * A plan changes the contents or attributes of this many files in each class. The others wait for a later plan. A class
- * has one type of action, one side and similar sizes, so that a small change never waits for many large ones.
+ * Maximum number of files per class whose content or attributes one plan changes. The rest wait for
+ * a later plan. A class groups files with the same action type, the same side and a similar size,
+ * so that a small change never waits behind many large ones.
  */
 const CLASS_FILES_MAX = 10_000
-/** So many of the newest items are never left to a later plan: somebody may have just saved them. */
+/**
+ * Number of most recently discovered items that are never deferred to a later plan, because the
+ * user may have just saved them.
+ */
 const NEWEST_ITEMS = 100
 
 export interface PlanRules {
-  /** The sides that may be changed. */
+  /** Which sides sync is allowed to change. */
   writable: Readonly<Record<Side, boolean>>
-  /** True: what is removed on one side stays on the other. In a one-way pair, so does what is replaced. */
+  /**
+   * If true, files that are removed on one side are kept on the other. A one-way pair then also
+   * keeps files that are replaced.
+   */
   keepsRemoved: boolean
-  /** After a set-back of the cluster: remote versions up to this one can be compared with those from before. */
+  /**
+   * After a rollback of the cluster, the highest remote version that can still be compared with
+   * versions recorded before the rollback.
+   */
   sharedIndex?: number | undefined
-  /** Whether the file at the source of a one-way pair is known to begin with all bytes of its copy. */
+  /**
+   * Checks whether the file at the source of a one-way pair is known to be its copy with data
+   * appended.
+   */
   hasOnlyGrown(item: SyncItem): boolean
-  /** For the names of conflict copies. */
+  /** Returns the device name and date to use in the names of conflict copies. */
   label(): { device: string; day: string }
-  /** The beginning of this pair's interim names. */
+  /** Prefix of this pair's interim names. */
   interimPrefix: string
-  /** Whether the path is ignored or not selected. The folders above it are not. */
+  /**
+   * Checks whether a path is ignored or not selected. The caller has already established that its
+   * ancestors are not excluded.
+   */
   isExcluded(path: string, isFolder: boolean): boolean
-  /** Whether a file with this name may vanish with its folder. */
+  /**
+   * Checks whether a file with this name is disposable, so that it may be deleted with its folder.
+   */
   isLitter(name: string): boolean
-  /** Whether an ignored entry with this name may go to the trash with its folder. @default none may */
+  /**
+   * Checks whether an ignored entry with this name may be moved to the trash with its folder.
+   * @default no entry may
+   */
   isSidecar?(name: string, isFolder?: boolean): boolean
-  /** True if a local disk may have dropped out. The removal of an empty folder from the drive then counts as a loss. */
+  /**
+   * True if a local disk may have dropped out. Removing an empty folder from the drive then counts
+   * as a loss.
+   */
   mayLackDisk?: boolean
-  /** Why the local file system can't have this name. */
+  /**
+   * Returns the reason why the local file system does not allow a name, or undefined if it does.
+   */
   nameProblem(name: string): string | undefined
-  /** Whether the item must be left alone for now, because it is being written or has just failed. */
+  /**
+   * Checks whether the item must be skipped for now, because it is being written or has just
+   * failed.
+   */
   isHeld(item: SyncItem): boolean
-  /** Whether the item belongs to a question. It keeps its place and name on both sides, and so do removed folders around it. */
+  /**
+   * Checks whether the item is awaiting the user's confirmation. Such an item keeps its location on
+   * both sides, and so do its removed ancestors.
+   */
   isAsked?(item: SyncItem): boolean
   /**
-   * Whether the cluster has refused to move or remove the item, because that would change a read-only folder. The item
-   * then comes back at its old local place, and what is at the new place is synced as a copy.
+   * Checks whether the cluster has refused to move or remove the item because that would change a
+   * read-only folder. The item is then restored at its old local path, and the entry at the new
+   * path is synced as a copy.
    */
   isImmovable?(item: SyncItem): boolean
-  /** Whether the action of an earlier plan is still running. It is then never left to a later plan. */
+  /**
+   * Checks whether an action from an earlier plan is still running for the item. Such an action is
+   * never deferred.
+   */
   isRunning?(item: SyncItem): boolean
-  /** False while an item that is missing on this side may still turn up at another place. */
+  /**
+   * Checks whether an item that is missing on this side is confirmed gone. Returns false while it
+   * may still turn up elsewhere.
+   */
   isSurelyGone(item: SyncItem, side: Side): boolean
 }
 
 export interface SyncPlan {
-  /** If there are any, apply them and plan again: the rest of this plan is void. */
+  /**
+   * Changes to the tree. If there are any, apply them and plan again, because the rest of this plan
+   * is invalid.
+   */
   corrections: Correction[]
-  /** Local files that must be read before anything can be decided about them. */
+  /** Local files that must be hashed before anything can be decided about them. */
   unread: SyncItem[]
-  /** Not all that are possible, if very many files have changed. `losses` and `pending` count all. */
+  /**
+   * The actions to execute now. If very many files have changed, some actions are deferred, but
+   * `losses` and `pending` still count them.
+   */
   actions: SyncAction[]
-  /** The files that are to be removed or replaced on each side, also those that must wait. See also `mayLackDisk`. */
+  /**
+   * The files to be removed or replaced on each side, including those that must wait. See also
+   * `mayLackDisk`.
+   */
   losses: Record<Side, SyncItem[]>
-  /** Items that can't be synced until somebody changes something. */
+  /** Items that cannot be synced until the user intervenes, each with the reason. */
   obstacles: { item: SyncItem; reason: string }[]
-  /** Items that have an action or wait for one, and the bytes that they may have to transfer. */
+  /**
+   * Number of items that have an action or are waiting for one, and the bytes that they may need to
+   * transfer.
+   */
   pending: { items: number; sizeBytes: number }
-  /** The number of files whose change or removal would have to reach a side that may not be changed. */
+  /**
+   * Number of files whose change or removal is not propagated, because the other side is not
+   * writable.
+   */
   diverged: number
 }
 
-/** Compares base, local and remote (a three-way merge), and returns the next actions. It doesn't change the tree. */
+/**
+ * Compares base, local and remote (a three-way merge), and returns the next actions. It doesn't
+ * change the tree.
+ */
 export function planSync(tree: SyncTree, rules: PlanRules): SyncPlan {
   return new Planner(tree, rules).plan()
 }
 
 /**
- * What becomes of an item that was removed on one side. `kept`: it or something below it has changed, and a change wins.
- * `pinned`: a local folder has nothing left but ignored files. `asked`: it or something below it belongs to a question.
+ * The outcome for an item that was removed on one side.
+ *
+ * - `kept`: the item or a descendant has changed, and a change wins over a removal
+ * - `pinned`: a local folder contains nothing but ignored files
+ * - `asked`: the item or a descendant is awaiting the user's confirmation
  */
 type Fate = 'removed' | 'kept' | 'asked' | 'pinned' | 'undecided'
 
-/** A removed folder has the first of these that one of its children has. */
+/**
+ * Fates in order of precedence. A removed folder gets the first one that any of its children has.
+ */
 const FATES_OF_FOLDERS: readonly Fate[] = ['kept', 'asked', 'undecided', 'pinned']
 
-/** An item wants a name that another one has. */
+/** An item that needs a name which another item currently has. */
 interface Blockage {
   item: SyncItem
   side: Side
@@ -123,7 +204,7 @@ interface Blockage {
 class Planner {
   readonly #tree: SyncTree
   readonly #rules: PlanRules
-  /** The side on which conflict copies are made. */
+  /** The side on which conflict copies are created. */
   readonly #conflictSide: Side
   readonly #plan: SyncPlan = {
     corrections: [],
@@ -136,7 +217,7 @@ class Planner {
   }
   readonly #fates = new Map<SyncItem, Fate>()
   readonly #excluded = { local: new Map<SyncItem, boolean>(), remote: new Map<SyncItem, boolean>() }
-  /** The names that the actions of this plan take, by folder. */
+  /** Names that this plan's actions have reserved, by side and folder. */
   readonly #claimed: Record<Side, Map<SyncItem, Set<string>>> = {
     local: new Map(),
     remote: new Map(),
@@ -144,17 +225,20 @@ class Planner {
   readonly #blockages: Blockage[] = []
   /** Items that have an action in this plan. */
   readonly #busy = new Set<SyncItem>()
-  /** The number of files with an action, by class. See {@link CLASS_FILES_MAX}. */
+  /** Number of files with an action in each class. See {@link CLASS_FILES_MAX}. */
   readonly #classes = new Map<string, number>()
-  /** True if an action is left to a later plan. */
+  /** True if an action has been deferred to a later plan. */
   #hasDeferred = false
-  /** True if something will be decided later without any action. */
+  /** True if a pending decision will resolve itself later, without any action. */
   #isWaiting = false
-  /** True if an item waits for a scan, a read or another attempt. */
+  /** True if an item is waiting for a scan, a read or a retry. */
   #mayGoOn = false
-  /** Local items that may be excluded, and need a decision even if they are settled. It grows meanwhile. */
+  /**
+   * Local items that may be excluded, and need a decision even if they are settled. The set grows
+   * while it is iterated.
+   */
   readonly #leftBehind = new Set<SyncItem>()
-  /** For each local folder, the skipped names as the file system compares them. */
+  /** The skipped names of each local folder, normalised as the file system compares them. */
   readonly #skipped = new Map<SyncItem, Set<string>>()
 
   constructor(tree: SyncTree, rules: PlanRules) {
@@ -165,23 +249,23 @@ class Planner {
 
   plan(): SyncPlan {
     const plan = this.#plan
-    // Of names that collide on the disk, the item with the lowest id is the oldest, and gets the name.
+    // If names collide on the local disk, the oldest item, which has the lowest id, gets the name.
     const items = [...this.#tree.unsettled].sort((a, b) => a.id - b.id)
     for (const item of items) this.#findJoin(item)
     if (plan.corrections.length > 0) return plan
     for (const item of this.#tree.unselected) this.#leftBehind.add(item)
     for (const item of items) this.#decide(item)
     for (const item of this.#leftBehind) if (!this.#tree.unsettled.has(item)) this.#decide(item)
-    // A split replaces the items that other corrections name.
+    // A split replaces items that other corrections may refer to.
     const split = plan.corrections.find(({ type }) => type === 'split')
     if (split) plan.corrections = [split]
     this.#unblock()
-    // A removed file may live on in a content that has not travelled yet.
+    // A removed file's data may have moved into a file that has not been transferred yet.
     if (this.#hasDeferred)
       plan.actions = plan.actions.filter(
         (each) => !isRemoval(each) || this.#isIgnoreFile(each.item),
       )
-    // Everything that still waits then waits for an obstacle.
+    // In this case, everything that is still pending is blocked by an obstacle.
     if (
       plan.obstacles.length > 0 &&
       plan.actions.length === 0 &&
@@ -228,7 +312,8 @@ class Planner {
     if (!this.#rules.writable[side]) return
     if (side === 'remote' && this.#isExcluded(item, 'local')) {
       const reason = 'its folder is not selected, so it is never uploaded: move it, or ignore it'
-      // An upload-only pair keeps all local files, and its selection only says which of them travel.
+      // An upload-only pair keeps all local files, and its selection only determines which ones are
+      // uploaded.
       if (!item.folder && this.#rules.writable.local) this.#plan.obstacles.push({ item, reason })
       return
     }
@@ -236,7 +321,7 @@ class Planner {
     if (this.#claim(item, side, item[otherSide(side)]!)) this.#act({ type: 'create', item, side })
   }
 
-  /** The item was synced, and is now only on `side`. */
+  /** Plans for a previously synced item that now exists only on `side`. */
   #decideRemoved(item: SyncItem, side: Side): void {
     const fate = this.#fate(item, side)
     const { parent, name } = item[side]!
@@ -258,14 +343,20 @@ class Planner {
     }
   }
 
-  /** Whether a removal counts by itself. A folder with synced entries counts through them. */
+  /**
+   * Checks whether a removal counts as a loss in its own right. A folder with synced entries is
+   * counted through those entries instead.
+   */
   #isLoss(item: SyncItem, side: Side): boolean {
     if (!item.folder) return true
     if (side === 'local' || !this.#rules.mayLackDisk) return false
     return !this.#tree.children(item, side).some(({ base }) => base)
   }
 
-  /** Whether the item belongs to a question, or is a removed folder around or beside such items. */
+  /**
+   * Checks whether the item is awaiting confirmation, or is a removed folder that contains such
+   * items or is next to them.
+   */
   #isAsked(item: SyncItem, side: Side): boolean {
     if (this.#rules.isAsked === undefined) return false
     if (this.#rules.isAsked(item)) return true
@@ -274,7 +365,7 @@ class Planner {
     return fate === 'asked' || (fate !== 'kept' && this.#isAsked(item[side]!.parent, side))
   }
 
-  /** For an item that has a base, and is only on `side`. */
+  /** Returns the cached fate of an item that has a base and exists only on `side`. */
   #fate(item: SyncItem, side: Side): Fate {
     let fate = this.#fates.get(item)
     if (fate === undefined) {
@@ -303,13 +394,18 @@ class Planner {
     return FATES_OF_FOLDERS.find((each) => fates.has(each)) ?? 'removed'
   }
 
-  /** The name of an entry of a local folder that is not synced, and must not be removed with it. */
+  /**
+   * Returns the name of an unsynced entry that prevents a local folder from being removed, if there
+   * is one.
+   */
   #pinOf({ folder }: SyncItem): string | undefined {
     const skipped = [...(folder?.skipped ?? [])]
     return skipped.find(([name, reason]) => reason !== '' || !this.#rules.isSidecar?.(name))?.[0]
   }
 
-  /** What a child means for its folder, which was removed on the other side. */
+  /**
+   * Returns the fate that a child contributes to its folder, which was removed on the other side.
+   */
   #fateInRemoved(child: SyncItem, side: Side): Fate {
     const { parent, name } = child[side]!
     if (side === 'remote' && this.#isExcluded(child, side) && !child.local) {
@@ -321,18 +417,22 @@ class Planner {
     return child.base ? this.#fate(child, side) : 'kept'
   }
 
-  /** The item is on both sides. */
+  /** Plans for an item that exists on both sides. */
   #decideShared(item: SyncItem): void {
     const agreed = agreedEntry(item)
     if (agreed && !(item.base && isSameEntry(agreed, item.base))) this.#correct('agree', item)
-    // The older remote file became a conflict copy before a crash. The newer one must not follow it.
+    // The older remote file was renamed to a conflict copy before a crash. The newer local file
+    // must not follow that rename.
     else if (item.formerVersion !== undefined && !isSamePlace(item.local!, item.remote!))
       this.#correct('split', item)
     else if (SIDES.some((side) => this.#move(item, side))) this.#noteReplacement(item)
     else if (!item.folder) this.#decideContent(item)
   }
 
-  /** A file that is replaced after its move is a loss already, so that a question holds back both. */
+  /**
+   * Counts a file that will be replaced after its move as a loss right away, so that a question
+   * holds back both steps.
+   */
   #noteReplacement(item: SyncItem): void {
     const { writable, keepsRemoved } = this.#rules
     if (!item.base || keepsRemoved || isSameContent(item.local!, item.remote!)) return
@@ -340,13 +440,16 @@ class Planner {
     if (side) this.#plan.losses[side].push(item)
   }
 
-  /** @returns whether the item needs nothing else in this plan */
+  /**
+   * Plans the move of an item on one side, if it needs one.
+   * @returns whether the item needs no other action in this plan
+   */
   #move(item: SyncItem, side: Side): boolean {
     const to = this.#targetOf(item)
     if (isSamePlace(item[side]!, to)) return false
     if (side === 'remote' && this.#closesCycle(item)) {
       if (!this.#hasInterimName(item, side)) this.#correct('yield', item)
-      // The cluster has no other place that could win.
+      // The cluster has no other location for the item that could win.
       else if (this.#rules.writable.remote) this.#renameForConflict('move', item, side)
       return true
     }
@@ -360,26 +463,38 @@ class Planner {
     return this.#busy.has(item)
   }
 
-  /** Whether the place is in a folder that is never uploaded, or is taken by a remote item that is never synced. */
+  /**
+   * Checks whether a location is in a folder that is never uploaded, or is occupied by a remote
+   * item that is never synced.
+   */
   #isOutOfReach({ parent, name }: ItemPlace): boolean {
     if (!this.#tree.has(parent, 'remote')) return this.#isExcluded(parent, 'local')
     const holder = this.#tree.child(parent, 'remote', name)
     return holder !== undefined && !holder.local && this.#isExcluded(holder, 'remote')
   }
 
-  /** Where an item belongs. If both sides have moved it, the cluster's move wins. */
+  /**
+   * Returns the location where an item should end up. If both sides have moved it, the cluster's
+   * move wins.
+   */
   #targetOf(item: SyncItem): ItemPlace {
     if (!item.local || !item.remote) return (item.local ?? item.remote)!
     const remote = this.#placeOf(item, 'remote')
     return item.base && isSamePlace(remote, item.base) ? this.#placeOf(item, 'local') : remote
   }
 
-  /** An interim name is no move. */
+  /**
+   * Returns an item's location on one side. An interim name does not count as a move, so the base
+   * location is returned for it.
+   */
   #placeOf(item: SyncItem, side: Side): ItemPlace {
     return this.#hasInterimName(item, side) ? item.base! : item[side]!
   }
 
-  /** False if the base has an interim name too. Two pairs would otherwise undo each other's names for ever. */
+  /**
+   * Checks whether an item has one of this pair's interim names. Returns false if its base has an
+   * interim name too, because two pairs would otherwise undo each other's renames forever.
+   */
   #hasInterimName(item: SyncItem, side: Side): boolean {
     const { base } = item
     return base !== undefined && this.#isInterim(item[side]!.name) && !isInterimName(base.name)
@@ -389,7 +504,10 @@ class Planner {
     return name.startsWith(this.#rules.interimPrefix)
   }
 
-  /** Whether the local move of a folder, together with moves in the cluster, would put it inside itself. */
+  /**
+   * Checks whether the local move of a folder, combined with moves in the cluster, would put the
+   * folder inside itself.
+   */
   #closesCycle(item: SyncItem): boolean {
     if (!item.folder) return false
     const seen = new Set<SyncItem>()
@@ -414,11 +532,15 @@ class Planner {
       this.#keepBoth(item)
     } else if (isSameContent(remote, base)) this.#update(item, 'remote')
     else if (isSameContent(local, base)) this.#update(item, 'local')
-    // The base goes first. With it, a crash after the rename would look like a move by the user.
+    // Drop the base first. Otherwise, after a crash, the conflict rename would look like a move by
+    // the user.
     else this.#correct('forget', item)
   }
 
-  /** In a merge: whether the local file is known to descend from the remote one. */
+  /**
+   * Checks, during a merge, whether the local file is known to be a later version of the remote
+   * file.
+   */
   #isRemoteOlder(item: SyncItem): boolean {
     const { formerVersion, version } = item
     if (formerVersion === undefined) return false
@@ -431,7 +553,8 @@ class Planner {
       this.#plan.diverged++
       return
     }
-    // An edit can't be told from a new file with the name of a removed one, as a camera makes them.
+    // An edit is indistinguishable from a new file that reuses the name of a removed one, as
+    // cameras do.
     const mayBeNew = this.#rules.keepsRemoved && !this.#rules.writable[otherSide(side)]
     if (mayBeNew || (side === 'remote' && isZeroed(item))) {
       this.#correct(isSamePlace(item.local!, item.remote!) ? 'forget' : 'split', item)
@@ -441,7 +564,10 @@ class Planner {
     this.#act({ type: 'update', item, side })
   }
 
-  /** For a file without a base whose two sides differ. It is replaced only if its bytes stay in a file. */
+  /**
+   * Resolves a conflict for a file that has no base and differs between the sides. A version is
+   * overwritten only if its content is preserved in another file.
+   */
   #keepBoth(item: SyncItem): void {
     const side =
       this.#rules.writable.remote && this.#isRemoteOlder(item) ? 'remote' : this.#conflictSide
@@ -450,7 +576,10 @@ class Planner {
     else this.#renameForConflict('conflict', item, side)
   }
 
-  /** Whether a copy from an earlier conflict has the bytes that a new copy would have. */
+  /**
+   * Checks whether an existing conflict copy already has the content that a new copy would
+   * preserve.
+   */
   #hasConflictCopy(item: SyncItem, replaced: Side): boolean {
     const entry = item[replaced]!
     const original = originalName(entry.name)
@@ -459,7 +588,7 @@ class Planner {
     for (const other of this.#tree.conflicts) {
       const copy = other[side]
       if (other === item || copy?.parent !== entry.parent || !isSameContent(copy, entry)) continue
-      // A synced copy that has changed on one side may be about to lose these bytes.
+      // A synced copy that has changed on one side may be about to lose this content.
       if (other.base && this.#tree.unsettled.has(other)) continue
       if (this.#tree.lost.has(other)) continue
       if (isConflictName(copy.name) && originalName(copy.name) === original) return true
@@ -470,7 +599,7 @@ class Planner {
   #renameForConflict(type: 'move' | 'conflict', item: SyncItem, side: Side): void {
     const { parent } = item[side]!
     const own = this.#placeOf(item, side).name
-    // Without its dot, the new name is no interim name.
+    // Strip the leading dot, so that the new name is not an interim name.
     const given = {
       name: this.#isInterim(own) ? own.slice(1) : own,
       isFolder: item.folder !== undefined,
@@ -485,7 +614,10 @@ class Planner {
     }
   }
 
-  /** The remote item is ignored or not selected. A local copy goes away once it has nothing new. */
+  /**
+   * Plans for an item whose remote path is ignored or not selected. Its local copy is removed once
+   * it has no unsynced changes.
+   */
   #decideExcluded(item: SyncItem): void {
     const { base, local, remote, folder } = item
     if (local === undefined) {
@@ -513,7 +645,10 @@ class Planner {
     }
   }
 
-  /** If somebody has moved it out of the synced folders in the cluster, that is a removal like others. */
+  /**
+   * Plans to drop the local copy of an excluded item. If the item was moved out of the synced
+   * folders in the cluster, this is treated as an ordinary removal.
+   */
   #dropLocalCopy(item: SyncItem): void {
     if (item.folder || this.#isExcluded(item, 'local'))
       this.#act({ type: 'evict', item, side: 'local' })
@@ -521,14 +656,14 @@ class Planner {
       this.#plan.losses.local.push(item)
       this.#act({ type: 'remove', item, side: 'local' })
     } else {
-      // The user wants to keep it. What has moved becomes new at its old place.
+      // The user wants to keep the file, so the moved item becomes a new item at its old location.
       let moved = item
       while (this.#isExcluded(moved.local!.parent, 'remote')) moved = moved.local!.parent
       this.#correct('split', moved)
     }
   }
 
-  /** Whether a local folder has something in it that is never uploaded. */
+  /** Checks whether a local folder contains anything that is never uploaded. */
   #hasUnsynced(item: SyncItem): boolean {
     return this.#tree
       .subtree(item, 'local')
@@ -548,7 +683,10 @@ class Planner {
     return isExcluded
   }
 
-  /** Reserves a name for the item. Otherwise notes why it can't have the name now. */
+  /**
+   * Reserves a name for the item and returns true, or records why the name is not available yet and
+   * returns false.
+   */
   #claim(item: SyncItem, side: Side, place: ItemPlace): boolean {
     const { parent, name } = place
     const reason = side === 'local' ? this.#whyNotHere(place) : undefined
@@ -589,7 +727,10 @@ class Planner {
     return !names.has(key) && Boolean(names.add(key))
   }
 
-  /** Frees the names that items wait for, where waiting alone wouldn't. */
+  /**
+   * Resolves the name collisions that would not clear by waiting, by renaming the blocking item or
+   * reporting an obstacle.
+   */
   #unblock(): void {
     const { actions, unread, obstacles } = this.#plan
     const isStuck = actions.length === 0 && unread.length === 0 && !this.#isWaiting
@@ -618,7 +759,7 @@ class Planner {
     }
   }
 
-  /** Whether the item will be moved or removed on this side. */
+  /** Checks whether the item will be moved or removed on this side. */
   #isLeaving(item: SyncItem, side: Side): boolean {
     if (this.#isExcluded(item, 'remote') && (side === 'local' || !item.local)) return false
     if (item.local && item.remote) return !isSamePlace(item[side]!, this.#targetOf(item))
@@ -646,7 +787,10 @@ class Planner {
     this.#plan.pending.sizeBytes += action.item[otherSide(action.side)]!.sizeBytes
   }
 
-  /** Leaves the action to a later plan if its class is full. @returns whether it has */
+  /**
+   * Defers an action to a later plan if its class is full.
+   * @returns whether the action was deferred
+   */
   #defers(action: SyncAction): boolean {
     const { item } = action
     if (!hasClass(action) || (this.#classes.get(classOf(action)) ?? 0) < CLASS_FILES_MAX)
@@ -658,7 +802,10 @@ class Planner {
     return true
   }
 
-  /** The caller must see each change of the patterns, because it comes before all uploads. */
+  /**
+   * Checks whether the item is `.dpsignore`. Its changes are never deferred, because the caller
+   * must apply them before any upload.
+   */
   #isIgnoreFile(item: SyncItem): boolean {
     const { root } = this.#tree
     return SIDES.some((side) => this.#tree.child(root, side, IGNORE_FILE) === item)
@@ -670,12 +817,18 @@ class Planner {
   }
 }
 
-/** Whether the action changes only the content or the attributes of one file. No other action needs it in its plan. */
+/**
+ * Checks whether an action changes only the content or attributes of one file. Such an action can
+ * be deferred, because no other action in its plan depends on it.
+ */
 function hasClass(action: SyncAction): boolean {
   return !action.item.folder && (isTransfer(action) || action.type === 'attributes')
 }
 
-/** See {@link CLASS_FILES_MAX}. Sizes are similar if they have the same number of digits. */
+/**
+ * Returns the key of an action's class; see {@link CLASS_FILES_MAX}. Sizes are similar if they have
+ * the same number of decimal digits.
+ */
 function classOf({ type, item, side }: SyncAction): string {
   return `${type} ${side} ${Math.floor(Math.log10(item[otherSide(side)]!.sizeBytes))}`
 }
@@ -684,12 +837,18 @@ function isRemoval({ type }: SyncAction): boolean {
   return type === 'remove' || type === 'evict'
 }
 
-/** A new local file needs no hash before its upload. */
+/**
+ * Checks whether a local file must be hashed before it can be planned. A new file does not need a
+ * hash before its upload.
+ */
 function isUnread({ base, local, remote }: SyncItem): boolean {
   return local !== undefined && local.content === undefined && (base ?? remote) !== undefined
 }
 
-/** Whether a local file has lost all bytes but kept its time, as after a crash. A program that empties it sets the time. */
+/**
+ * Checks whether a local file has become empty but kept its modification time, as can happen after
+ * a crash. A program that truncates a file updates the time.
+ */
 function isZeroed({ local, base }: SyncItem): boolean {
   const isEmptied = local!.kind === 'file' && local!.sizeBytes === 0 && base!.sizeBytes > 0
   return isEmptied && local!.mtimeMs === base!.mtimeMs

@@ -11,49 +11,68 @@ import {
 import { ItemsById } from './items-by-id.js'
 import { isConflictName } from './names.js'
 
-/** The removal or replacement of a file, about which the pair asks or has asked. */
+/** A removal or replacement of a file for which the pair has requested confirmation. */
 export interface AskedLoss {
   /** The side that would lose the file. */
   side: Side
-  /** What would become of it. '' for a removal. */
+  /** What would happen to the file, as returned by `changeOf`. It is '' for a removal. */
   change: string
-  /** True if it may be a person's work, and is asked about only because there is so much of that. */
+  /**
+   * True if the change may be the user's own edit, and needs confirmation only because there are so
+   * many edits.
+   */
   isSaved: boolean
-  /** Set if what takes its place looks encrypted. */
+  /** Set if the replacement file looks encrypted. */
   isEncrypted?: true
-  /** True once a person has allowed exactly this change. */
+  /** True once the user has approved exactly this change. */
   isAllowed: boolean
 }
 
 /**
- * The three trees of a pair: base, local and remote. It stores observations, never pending work, so any state of it
- * that was saved is a correct one to start from.
+ * Holds the base, local and remote trees of a pair. It stores only observations, never pending
+ * work, so any saved state is a valid starting point.
  */
 export class SyncTree {
-  /** The folder of the pair. It has no entries, and exists on both sides. */
+  /**
+   * The item for the pair's folder. It has no base, local or remote entry, and always exists on
+   * both sides.
+   */
   readonly root = new SyncItem(0, true)
-  /** Items whose three states are not equal, or that are lost. Only they need a plan. */
+  /**
+   * Items whose three states differ, or whose content the cluster has lost. Only these items need
+   * planning.
+   */
   readonly unsettled = new Set<SyncItem>()
-  /** Items that have changed since the owner of the tree emptied this set. */
+  /** Items that have changed since the tree's owner last cleared this set. */
   readonly unsaved = new Set<SyncItem>()
-  /** Remote folders whose version is not the listed one. */
+  /** Remote folders whose current version has not been listed yet. */
   readonly unlisted = new Set<SyncItem>()
-  /** Items with the name of a conflict copy. */
+  /** Items whose name is that of a conflict copy. */
   readonly conflicts = new Set<SyncItem>()
-  /** Local folders that are unreadable or have skipped names. Some may be gone by now. */
+  /**
+   * Local folders that are unreadable or contain skipped names. Some of them may no longer exist.
+   */
   readonly incomplete = new Set<SyncItem>()
-  /** Local folders that a scan has found at a path that is not selected. They need a plan even if they are settled. */
+  /**
+   * Local folders that a scan found at an unselected path. They need planning even if they are
+   * settled.
+   */
   readonly unselected = new Set<SyncItem>()
-  /** Files whose version in the cluster has lost its bytes. It is not saved. */
+  /** Files whose current version the cluster has lost. This set is not persisted. */
   readonly lost = new Set<SyncItem>()
-  /** An item leaves it when it is settled, or its base has lost its content. */
+  /**
+   * Losses for which confirmation was requested. An item is removed from this map when it is
+   * settled or the content of its base changes.
+   */
   readonly asked = new Map<SyncItem, AskedLoss>()
   /** Number of files and symlinks that have a base. */
   files = 0
-  /** Number of items that have any state. */
+  /** Number of items that are in at least one of the three trees. */
   size = 0
   nextKey = 1
-  /** Equal for names that the local file system doesn't tell apart. */
+  /**
+   * Maps a name to a key that is equal for all names that the local file system treats as the same.
+   */
   readonly localKey: (name: string) => string
   #byId = new ItemsById()
 
@@ -61,19 +80,25 @@ export class SyncTree {
     this.localKey = localKey
   }
 
+  /** Creates an item with a new key. It becomes part of the tree once it is given an entry. */
   newItem(isFolder: boolean): SyncItem {
     return new SyncItem(this.nextKey++, isFolder)
   }
 
+  /** Checks whether an item exists on the given side. The root always does. */
   has(item: SyncItem, side: Side): boolean {
     return item === this.root || item[side] !== undefined
   }
 
-  /** The item with this id in the cluster. */
+  /** Returns the item that has this id in the cluster, if any. */
   withId(id: number): SyncItem | undefined {
     return this.#byId.get(id)
   }
 
+  /**
+   * Returns the child with the given name on one side, if any. Local names are compared as the
+   * local file system compares them.
+   */
   child({ folder }: SyncItem, side: Side, name: string): SyncItem | undefined {
     const local = folder?.local.get(this.localKey(name))
     if (side === 'local') return local
@@ -82,14 +107,17 @@ export class SyncTree {
       : folder?.remoteOnly.get(name)
   }
 
-  /** A copy, so the tree may change meanwhile. */
+  /**
+   * Returns a folder's children on one side. The array is a copy, so the tree may be modified while
+   * iterating over it.
+   */
   children({ folder }: SyncItem, side: Side): SyncItem[] {
     if (folder === undefined) return []
     const local = [...folder.local.values()]
     return side === 'local' ? local : [...local.filter(isAtOnePlace), ...folder.remoteOnly.values()]
   }
 
-  /** The item and everything below it, parents first. */
+  /** Returns the item and all of its descendants on one side, parents first. */
   subtree(item: SyncItem, side: Side): SyncItem[] {
     const items = [item]
     for (const above of items)
@@ -97,7 +125,10 @@ export class SyncTree {
     return items
   }
 
-  /** Names with `/` between them, from the folder of the pair on; '' for the root. */
+  /**
+   * Returns an item's `/`-separated path on one side, relative to the pair's folder. The path of
+   * the root is ''.
+   */
   pathOf(item: SyncItem, side: Side): string {
     if (item === this.root) return ''
     const entry = item[side]
@@ -105,18 +136,22 @@ export class SyncTree {
     return this.pathAt(entry.parent, entry.name, side)
   }
 
+  /** Returns the path that an entry named `name` in `parent` has, or would have, on one side. */
   pathAt(parent: SyncItem, name: string, side: Side): string {
     return parent === this.root ? name : `${this.pathOf(parent, side)}/${name}`
   }
 
-  /** Whether `item` is `folder` or below it. */
+  /** Checks whether `item` is `folder` itself or one of its descendants on the given side. */
   isInside(item: SyncItem, folder: SyncItem, side: Side): boolean {
     let at: SyncItem | undefined = item
     while (at !== undefined && at !== folder) at = at[side]?.parent
     return at !== undefined
   }
 
-  /** The name must be free. The children of a folder stay with it: see {@link drop}. */
+  /**
+   * Sets or clears an item's entry on one side. The new name must be free. A folder keeps its
+   * children; use {@link drop} to remove them too.
+   */
   set(item: SyncItem, side: Side, entry: SyncEntry | undefined): void {
     const wasKnown = isKnown(item)
     const before = item[side]
@@ -127,6 +162,10 @@ export class SyncTree {
     this.#update(item, wasKnown)
   }
 
+  /**
+   * Sets or clears an item's base. If the content changes, the old base is remembered as an earlier
+   * state and any pending confirmation is dropped.
+   */
   setBase(item: SyncItem, entry: SyncEntry | undefined): void {
     const wasKnown = isKnown(item)
     if (item.folder === undefined) this.files += Number(!!entry) - Number(!!item.base)
@@ -137,7 +176,7 @@ export class SyncTree {
     this.#update(item, wasKnown)
   }
 
-  /** Adds an item from the database. Its folders may come later. */
+  /** Adds an item that was loaded from the database. Its parent folders may be added later. */
   restore(item: SyncItem, base?: SyncEntry, local?: SyncEntry, remote?: SyncEntry): void {
     this.#place(item, local, remote)
     if (base && !item.folder) this.files++
@@ -145,7 +184,9 @@ export class SyncTree {
     this.#update(item, false)
   }
 
-  /** Gives the item both entries, and moves it between the contents of their folders. */
+  /**
+   * Sets an item's local and remote entries, and updates the child maps of its old and new parents.
+   */
   #place(item: SyncItem, local: SyncEntry | undefined, remote: SyncEntry | undefined): void {
     if (local !== item.local) {
       if (item.local) item.local.parent.folder!.local.delete(this.localKey(item.local.name))
@@ -165,7 +206,7 @@ export class SyncTree {
     if (!isAtOnePlace(item)) remote.parent.folder!.remoteOnly.set(remote.name, item)
   }
 
-  /** Notes that the item and everything below it are gone from one side. */
+  /** Records that the item and all of its descendants are gone from one side. */
   drop(item: SyncItem, side: Side): void {
     for (const each of this.subtree(item, side)) {
       if (side === 'remote' && each.folder) each.folder.listedVersion = 0
@@ -173,7 +214,7 @@ export class SyncTree {
     }
   }
 
-  /** Drops all remote entries, and their ids and versions. */
+  /** Drops all remote entries, along with their ids and versions. */
   forgetRemote(): void {
     for (const child of this.children(this.root, 'remote')) this.drop(child, 'remote')
     for (const item of this.subtree(this.root, 'local')) {
@@ -186,7 +227,10 @@ export class SyncTree {
     this.setListed(this.root, 0)
   }
 
-  /** Call it after `set` has given the item its remote entry. */
+  /**
+   * Records an item's id and version in the cluster. Call it after `set` has given the item its
+   * remote entry.
+   */
   setVersion(item: SyncItem, id: number, version: number): void {
     if (this.#byId.get(id) === item && item.version === version) return
     this.#byId.delete(item)
@@ -197,24 +241,28 @@ export class SyncTree {
     this.#noteListing(item)
   }
 
+  /** Records whether the cluster has lost the content of a file's current version. */
   setLost(item: SyncItem, isLost: boolean): void {
     if (isLost === this.lost.has(item)) return
     toggle(this.lost, item, isLost)
     this.#update(item, isKnown(item))
   }
 
+  /** Sets or clears the confirmation record for a file's removal or replacement. */
   setAsked(item: SyncItem, loss: AskedLoss | undefined): void {
     if (loss) this.asked.set(item, loss)
     else if (!this.asked.delete(item)) return
     this.unsaved.add(item)
   }
 
-  /** Whether the planner looks at the item. */
+  /** Checks whether the planner needs to examine the item. */
   needsPlan(item: SyncItem): boolean {
     return this.unsettled.has(item) || (!!item.local && this.unselected.has(item.local.parent))
   }
 
-  /** Notes what the listing of a local folder has left out. */
+  /**
+   * Records which names the listing of a local folder skipped, or why the folder was unreadable.
+   */
   setGaps(
     item: SyncItem,
     { skipped, unreadable }: Partial<Pick<FolderContents, 'skipped' | 'unreadable'>>,
@@ -223,6 +271,10 @@ export class SyncTree {
     toggle(this.incomplete, item, skipped !== undefined || unreadable !== undefined)
   }
 
+  /**
+   * Records the version at which a remote folder was completely listed. Pass 0 to force a new
+   * listing.
+   */
   setListed(item: SyncItem, version: number): void {
     item.folder!.listedVersion = version
     this.#noteListing(item)
@@ -244,7 +296,7 @@ export class SyncTree {
       base && local && remote && isSameEntry(base, remote) && isSameEntry(local, remote)
     if (isSettled) item.base = item.local = remote
     if (isSettled) this.asked.delete(item)
-    // V8 keeps each time in an object of its own, which equal times can share.
+    // V8 stores each timestamp in its own heap object, which equal timestamps can share.
     if (item.ctimeMs === item.diskMtimeMs) item.ctimeMs = item.diskMtimeMs
     const known = isKnown(item)
     this.size += Number(known) - Number(wasKnown)
@@ -256,12 +308,12 @@ export class SyncTree {
   }
 }
 
-/** Whether the item is in any of the three trees. */
+/** Checks whether the item is in any of the three trees. */
 export function isKnown({ base, local, remote }: SyncItem): boolean {
   return base !== undefined || local !== undefined || remote !== undefined
 }
 
-/** Whether the item has the same folder and name on both sides. */
+/** Checks whether the item has the same parent and name on both sides. */
 function isAtOnePlace({ local, remote }: SyncItem): boolean {
   return local !== undefined && remote !== undefined && isSamePlace(local, remote)
 }

@@ -1,6 +1,7 @@
 /**
- * A catalog tells every cluster what one cluster needs in a vault. It is the only protection of cold files that no
- * snapshot has, and listings are checked against it. See docs/internals/formats.md#vaults.
+ * The format of catalogs. A cluster writes a catalog to tell all other clusters which objects it
+ * needs in a vault. The catalog is the only thing that protects cold files that are in no snapshot,
+ * and it is used to detect incomplete listings. See docs/internals/formats.md#vaults.
  */
 import * as z from 'zod/mini'
 import { cidOfBytes, formatCid, parseCid } from '../../content/index.js'
@@ -13,13 +14,19 @@ const LIST_CIDS = 1024
 const TEXTS = z.array(z.string())
 
 const FIELDS = z.object({
-  /** The digests of its hold lists. Those are blobs with the CIDs of cold contents, which need not have a path. */
+  /**
+   * The digests of the catalog's hold lists. A hold list is a blob with the CIDs of cold files,
+   * which may have no path.
+   */
   holds: z.array(z.string().check(z.regex(/^[0-9a-f]{64}$/))),
-  /** The names of objects that the vault had: all but the data packs, of which it has a sample. */
+  /**
+   * The names of the objects that the vault had when the catalog was written. For data packs, only
+   * a sample is included.
+   */
   objects: TEXTS,
   /** The names of packs that the cluster may delete at any moment. */
   deleting: TEXTS,
-  /** The names of the cluster's earlier catalogs, which no longer count. */
+  /** The names of the cluster's earlier catalogs, which this one supersedes. */
   replaces: TEXTS,
 })
 
@@ -29,7 +36,11 @@ export interface Catalog extends CatalogFields {
   name: string
 }
 
-/** @throws DATA_LOSS */
+/**
+ * Parses the decrypted JSON of a catalog.
+ *
+ * @throws DATA_LOSS if the catalog is corrupt
+ */
 export function decodeCatalog(name: string, bytes: Buffer): Catalog {
   try {
     return { ...FIELDS.parse(JSON.parse(bytes.toString())), name }
@@ -38,7 +49,11 @@ export function decodeCatalog(name: string, bytes: Buffer): Catalog {
   }
 }
 
-/** The CIDs decide where a list ends. So if few of them change, most lists stay the same and are not sent again. */
+/**
+ * Splits file ids into hold lists, and yields each list encoded. The boundaries depend on the CIDs
+ * themselves, so a small change leaves most lists identical and they don't have to be uploaded
+ * again.
+ */
 export async function* encodeHoldLists(
   fileIds: AsyncIterable<FileId> | Iterable<FileId>,
 ): AsyncGenerator<Buffer> {
@@ -51,11 +66,16 @@ export async function* encodeHoldLists(
   if (list.length > 0) yield encodeHoldList(list)
 }
 
+/** Encodes one hold list as a JSON array of CIDs. */
 export function encodeHoldList(fileIds: readonly FileId[]): Buffer {
   return Buffer.from(JSON.stringify(fileIds.map((fileId) => formatCid(cidOfBytes(fileId)))))
 }
 
-/** @throws DATA_LOSS */
+/**
+ * Parses a hold list into the ids of the files that it protects.
+ *
+ * @throws DATA_LOSS if the list is corrupt
+ */
 export function decodeHoldList(bytes: Buffer): FileId[] {
   try {
     return TEXTS.parse(JSON.parse(bytes.toString())).map((cid) => parseCid(cid).bytes)

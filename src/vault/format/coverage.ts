@@ -1,7 +1,10 @@
-/** What a rebuild brings back from a vault, for every kind of record of the state. docs/how-to/backup.md repeats the omissions. */
+/**
+ * Records, for every kind of record in the replicated state, whether a rebuild from a vault
+ * restores it. docs/how-to/backup.md repeats the list of omissions.
+ */
 import type { PREFIX } from '../../metadata/index.js'
 
-/** All that a vault lacks. `vault rebuild` prints this list. */
+/** Everything that a vault does not back up. `vault rebuild` prints this list. */
 export const NOT_IN_A_VAULT = {
   trash: 'the trash, undo, and earlier versions of files outside of buckets with versioning',
   states: 'earlier states for ls --at; vault restore --at reads those that are snapshots',
@@ -19,13 +22,21 @@ export const NOT_IN_A_VAULT = {
 } as const
 
 /**
- * `sealed`: the pages of a snapshot have the records. `snapshot`: its fields have them. `derived`: a new cluster computes
- * them, or has no use for the old ones. Any other value names the omission that people are told about.
+ * Describes what happens to one kind of record in a rebuild.
+ *
+ * - `sealed`: the records are restored from the snapshot's pages.
+ * - `snapshot`: they are restored from the snapshot's own fields.
+ * - `derived`: the new cluster recomputes them, or doesn't need them.
+ * - Any other value is a key of {@link NOT_IN_A_VAULT}, and names the omission that is reported to
+ *   the user.
  */
 type Coverage = readonly [Fate, ...Fate[]]
 type Fate = 'sealed' | 'snapshot' | 'derived' | keyof typeof NOT_IN_A_VAULT
 
-/** The kinds of `PREFIX`, and each record below `PREFIX.meta`. */
+/**
+ * The coverage of each kind of record in `PREFIX`, and of each individual record under
+ * `PREFIX.meta`.
+ */
 export const COVERAGE: Record<Exclude<keyof typeof PREFIX, 'meta'> | `m/${string}`, Coverage> = {
   directories: ['sealed'],
   entries: ['sealed'],

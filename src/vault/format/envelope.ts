@@ -1,6 +1,7 @@
 /**
- * The encryption of packs and snapshots: AES-256-GCM in parts of equal length, so that a range can be read alone, and
- * so that neither an object nor a read shows where a chunk ends. See docs/internals/formats.md#vaults.
+ * Encrypts packs and snapshots with AES-256-GCM. An object is encrypted in parts of equal length,
+ * so that any range can be decrypted on its own, and so that neither the object nor a ranged read
+ * reveals chunk boundaries. See docs/internals/formats.md#vaults.
  */
 import {
   createCipheriv,
@@ -21,39 +22,55 @@ const MARK = Buffer.from('dpv1')
 const KEY_ID_BYTES = 4
 const SALT_BYTES = 32
 export const TRAILER_BYTES = MARK.length + KEY_ID_BYTES + SALT_BYTES
-/** The header repeats the trailer and adds the number of parts, which the size of a truncated object no longer tells. */
+/**
+ * Size of an object's header, in bytes. The header repeats the trailer and adds the number of
+ * parts, because that number can't be derived from the size of a truncated object.
+ */
 export const HEADER_BYTES = TRAILER_BYTES + 4
-/** Encrypting and hashing this many parts takes about two milliseconds. */
+/**
+ * Number of parts to encrypt and hash before yielding to the event loop. They take about two
+ * milliseconds.
+ */
 const TURN_PARTS = 16
 
 export const VAULT_FOLDERS = ['keys', 'packs', 'snapshots', 'catalogs'] as const
-/** The folder of an object. */
+/** The top-level folder in which a vault object is stored. */
 export type VaultFolder = (typeof VAULT_FOLDERS)[number]
 
-/** All that is needed to decrypt an object, besides the secret. */
+/** The parameters that are needed to decrypt an object, apart from the secret key. */
 export interface ObjectEnvelope {
   name: string
   keyId: string
-  /** In hexadecimal digits. */
+  /** The salt from which the object's key is derived, in hex. */
   salt: string
   parts: number
 }
 
-/** Packs are spread over 256 folders, because FAT allows only about 10,000 such names in one. */
+/**
+ * Returns the name under which an object with this hash is stored. Packs are spread over 256
+ * subfolders, because FAT allows only about 10,000 names of this length in one folder.
+ */
 export function objectName(folder: VaultFolder, sha256: string): string {
   return folder === 'packs' ? `packs/${sha256.slice(0, 2)}/${sha256}` : `${folder}/${sha256}`
 }
 
-/** The sha2-256 that an object with this name must have, in hexadecimal digits. */
+/**
+ * Returns the SHA-256 hash, in hex, that is part of an object's name. An intact object has this
+ * hash.
+ */
 export function hashInName(name: string): string {
   return name.slice(-64)
 }
 
+/** Checks whether `name` is a well-formed name for an object in `folder`. */
 export function isObjectName(folder: VaultFolder, name: string): boolean {
   return /^[0-9a-f]{64}$/.test(hashInName(name)) && name === objectName(folder, hashInName(name))
 }
 
-/** Rounds up by Padmé (Nikitin et al., PETS 2019), and to whole parts. A full pack grows by 3 % at most. */
+/**
+ * Rounds a size up according to the Padmé scheme (Nikitin et al., PETS 2019), and to a whole number
+ * of parts. A full pack grows by at most 3%.
+ */
 export function paddedBytes(sizeBytes: number): number {
   const exponent = Math.floor(Math.log2(Math.max(2, sizeBytes)))
   const step = Math.max(PART_BYTES, 2 ** (exponent - Math.floor(Math.log2(exponent)) - 1))
@@ -61,10 +78,11 @@ export function paddedBytes(sizeBytes: number): number {
 }
 
 /**
- * Encrypts an object with a new salt.
+ * Encrypts an object with a fresh random salt.
  *
- * @param plain pieces of any length, which add up to whole parts
- * @param options.hasHeader replaces the first {@link HEADER_BYTES} of the first piece, so that the object begins with its header
+ * @param plain the plaintext, in pieces of any length that add up to a whole number of parts
+ * @param options.hasHeader if true, the object starts with its header, which replaces the first
+ *   {@link HEADER_BYTES} of the first piece
  */
 export async function sealObject(
   folder: Exclude<VaultFolder, 'keys'>,
@@ -88,7 +106,8 @@ export async function sealObject(
     const cipher = createCipheriv('aes-256-gcm', secret, nonceOf(parts, number++))
     const encrypted = part.map((piece) => cipher.update(piece))
     add(Buffer.concat([...encrypted, cipher.final(), cipher.getAuthTag()]))
-    // Otherwise they would wait for the garbage collector, as a second copy of the object.
+    // Free the buffers now. Otherwise a second copy of the object would stay in memory until
+    // garbage collection.
     freeEach(encrypted)
     await turn()
   }
@@ -102,9 +121,10 @@ export async function sealObject(
 }
 
 /**
- * Replaces the first plain bytes by those that encrypt to the header. GCM is a stream cipher, so they are the header
- * XOR the key stream. The header is then readable without a key, and yet an ordinary piece of the first part: no offset
- * moves, and a program that doesn't know headers reads the object correctly.
+ * Replaces the first bytes of the plaintext with bytes whose ciphertext is the header. GCM is a
+ * stream cipher, so these are the header XORed with the key stream. The header is then readable
+ * without a key, but is still an ordinary piece of the first part. No offsets change, and a version
+ * that doesn't know about headers still reads the object correctly.
  */
 function withHeader(
   [first, ...others]: readonly Uint8Array[],
@@ -133,36 +153,56 @@ function* partsOf(plain: readonly Uint8Array[]): Generator<Uint8Array[]> {
   }
 }
 
+/** Returns the stored size, in bytes, of an encrypted object with this number of parts. */
 export function sealedBytes({ parts }: Pick<ObjectEnvelope, 'parts'>): number {
   return parts * SEALED_PART_BYTES + TRAILER_BYTES
 }
 
-/** False for nearly every object that was cut. */
+/**
+ * Checks whether an encrypted object can have this size. This detects nearly all truncated objects.
+ */
 export function isObjectSize(sizeBytes: number): boolean {
   return sizeBytes > TRAILER_BYTES && (sizeBytes - TRAILER_BYTES) % SEALED_PART_BYTES === 0
 }
 
-/** The number of parts of an object. @throws DATA_LOSS if no object has this size */
+/**
+ * Returns the number of encrypted parts in an object, based on its size.
+ *
+ * @throws DATA_LOSS if the size is not valid for an object
+ */
 export function partsIn({ name, sizeBytes }: { name: string; sizeBytes: number }): number {
   if (!isObjectSize(sizeBytes)) throw damagedObject(name)
   return (sizeBytes - TRAILER_BYTES) / SEALED_PART_BYTES
 }
 
-/** @param end an object, or its last bytes. @returns undefined if it has no trailer */
+/**
+ * Returns the id of the key that encrypts an object, or undefined if the object has no valid
+ * trailer.
+ *
+ * @param end the whole object, or its last bytes
+ */
 export function keyIdInTrailer(end: Buffer): string | undefined {
   const trailer = end.subarray(-TRAILER_BYTES)
   if (!trailer.subarray(0, MARK.length).equals(MARK)) return undefined
   return trailer.toString('hex', MARK.length, MARK.length + KEY_ID_BYTES)
 }
 
-/** @throws DATA_LOSS */
+/**
+ * Reads an object's decryption parameters from its trailer.
+ *
+ * @throws DATA_LOSS if the trailer is not valid
+ */
 export function envelopeOf(name: string, parts: number, trailer: Buffer): ObjectEnvelope {
   const keyId = keyIdInTrailer(trailer)
   if (keyId === undefined) throw damagedObject(name)
   return { name, parts, keyId, salt: trailer.toString('hex', MARK.length + KEY_ID_BYTES) }
 }
 
-/** Reads the envelope from the first bytes of an object. @throws DATA_LOSS if they are not a header */
+/**
+ * Reads an object's decryption parameters from the header in its first bytes.
+ *
+ * @throws DATA_LOSS if the bytes are not a valid header
+ */
 export function envelopeInHeader(name: string, beginning: Buffer): ObjectEnvelope {
   if (beginning.length < HEADER_BYTES) throw damagedObject(name)
   return envelopeOf(
@@ -173,10 +213,10 @@ export function envelopeInHeader(name: string, beginning: Buffer): ObjectEnvelop
 }
 
 /**
- * Decrypts consecutive parts.
+ * Decrypts and authenticates consecutive parts of an object.
  *
- * @param first the number of the first part in `sealed`
- * @returns undefined for each part that was changed
+ * @param first the index of the first part in `sealed`
+ * @returns the plaintext of each part, or undefined for a part that fails authentication
  */
 export function openParts(
   { name, salt, parts }: ObjectEnvelope,
@@ -199,9 +239,10 @@ export function openParts(
 }
 
 /**
- * Decrypts consecutive parts without checking their tags, so the caller must verify whatever it uses by a digest or a {@link tableTag}.
+ * Decrypts consecutive parts without checking their authentication tags. The caller must verify any
+ * bytes that it uses against a digest or a {@link tableTag}.
  *
- * @param first the number of the first part in `sealed`. The last part may be incomplete
+ * @param first the index of the first part in `sealed`. The last part may be incomplete.
  */
 export function decryptUnverified(
   { name, salt, parts }: ObjectEnvelope,
@@ -219,25 +260,33 @@ export function decryptUnverified(
 }
 
 /**
- * Returns the tag that authenticates a pack's table, or its length, where the tags of the parts can't be checked. It is
- * HMAC-SHA-256, truncated to 16 bytes. A plain hash wouldn't do, because a stream cipher lets a store that guesses a
- * table replace both the table and its hash.
+ * Returns the tag that authenticates a pack's table, or the table's length, when the tags of the
+ * encrypted parts can't be checked. The tag is HMAC-SHA-256, truncated to 16 bytes. A plain hash
+ * would not be enough: with a stream cipher, a store that guesses the table could replace both the
+ * table and its hash.
  */
 export function tableTag({ secret }: Pick<HistoryKey, 'secret'>, bytes: Uint8Array): Buffer {
   const key = Buffer.from(hkdfSync('sha256', secret, '', 'dps-node/vault/tables', 32))
   return createHmac('sha256', key).update(bytes).digest().subarray(0, TAG_BYTES)
 }
 
-/** Returns the size to which an object can be truncated without losing any of its first `plainBytes`. */
+/**
+ * Returns the smallest size to which an encrypted object can be truncated while still containing
+ * the first `plainBytes` bytes of its plaintext.
+ */
 export function sealedBytesFor(plainBytes: number): number {
   return plainBytes + TAG_BYTES * Math.max(0, Math.ceil(plainBytes / PART_BYTES) - 1)
 }
 
+/** Creates the DATA_LOSS error for a corrupt object. */
 export function damagedObject(name: string, cause?: unknown): DpsError {
   return new DpsError('DATA_LOSS', `${name} is damaged`, { cause })
 }
 
-/** The folder is part of it, so that the store can't pass a pack with a user's file off as a snapshot. */
+/**
+ * Derives the encryption key of one object. The folder is an input, so that the store can't pass
+ * off a pack that contains a user's file as a snapshot.
+ */
 function objectSecret(
   { secret }: Pick<HistoryKey, 'secret'>,
   salt: Uint8Array,

@@ -1,7 +1,8 @@
 /**
- * The plain bytes of a pack: frames, padding, and the table of its blobs. A blob is a chunk, a manifest, a page or a
- * list of blocks, and is named by its sha2-256. A frame is one or more blobs that are compressed together.
- * From feature level 2 on, the first frame is a head: it has no blobs, but a second copy of the table.
+ * The plaintext layout of a pack: frames, padding, and a table of the pack's blobs. A blob is a
+ * chunk, a manifest, a page or a list of history blocks, and is identified by its SHA-256 hash. A
+ * frame consists of one or more blobs that are compressed together. From feature level 2 on, the
+ * first frame is the head, which contains a second copy of the table instead of blobs.
  */
 import { promisify } from 'node:util'
 import { brotliCompress, brotliCompressSync, brotliDecompressSync, constants } from 'node:zlib'
@@ -9,11 +10,16 @@ import type { HistoryKey } from '../../chain/index.js'
 import { DIGEST_BYTES, type Digest } from '../../content/index.js'
 import { damagedObject, HEADER_BYTES, paddedBytes, TAG_BYTES, tableTag } from './envelope.js'
 
-/** `data` packs have chunks. `tree` packs have all other blobs. */
+/**
+ * The kind of a pack. `data` packs contain file chunks, and `tree` packs contain all other blobs.
+ */
 export type PackKind = (typeof PACK_KINDS)[number]
 export const PACK_KINDS = ['data', 'tree'] as const
 
-/** One lost tree pack could hide all files, so each is stored twice. They are small. */
+/**
+ * How many copies of each kind of pack are stored. Tree packs are stored twice, because they are
+ * small and losing one could make all files unreachable.
+ */
 export const PACK_COPIES: Record<PackKind, number> = { data: 1, tree: 2 }
 
 interface PackFrame {
@@ -39,20 +45,35 @@ export interface NewBlob {
 const FRAME_HEAD_BYTES = 9
 export const BLOB_ROW_BYTES = DIGEST_BYTES + 4
 export const TABLE_LENGTH_BYTES = 4
-/** The tag of a table's length, and that of the table. */
+/** Combined size, in bytes, of the two tags that authenticate a table and its length. */
 export const TABLE_TAGS_BYTES = 2 * TAG_BYTES
-/** The feature level from which packs are written with a head. */
+/**
+ * The feature level from which packs are written with a head, which is a second copy of the table
+ * at the start.
+ */
 export const PACK_HEAD_LEVEL = 2
-/** Limits the memory for the table or a frame of a forged pack. Only a snapshot that lacks millions of files comes near it. */
+/**
+ * Maximum decoded size of a table or a frame, in bytes. It limits the memory that a forged pack can
+ * consume. Only a snapshot that lists millions of missing files comes close to it.
+ */
 export const DECODED_BYTES_MAX = 256 * 2 ** 20
 
-/** Brotli is part of every version of Node.js, and zstd is not. */
+/**
+ * The compression settings. Brotli is used because every version of Node.js includes it, unlike
+ * zstd.
+ */
 const QUALITY = { [constants.BROTLI_PARAM_QUALITY]: 2 }
 const COMPRESSED_SHARE_MAX = 0.9
-/** One piece of this size in every 32 tells whether a large frame is worth compressing. */
+/**
+ * Size of each sample that is used to estimate whether a large frame is compressible. The samples
+ * cover 1/32 of the frame.
+ */
 const SAMPLE_BYTES = 1024
 const SAMPLE_STEP_BYTES = 32 * SAMPLE_BYTES
 
+/**
+ * Combines blobs into one frame. The frame is compressed with Brotli if that saves more than 10%.
+ */
 export async function encodeFrame(added: readonly NewBlob[]): Promise<EncodedFrame> {
   const plain =
     added.length === 1 ? added[0]!.bytes : Buffer.concat(added.map(({ bytes }) => bytes))
@@ -73,7 +94,10 @@ function looksRandom(bytes: Uint8Array): boolean {
   return brotliCompressSync(sample, { params: QUALITY }).length > 0.98 * sample.length
 }
 
-/** Takes about a millisecond for a full frame. Undefined if it is damaged. */
+/**
+ * Decompresses a frame, or returns undefined if it is corrupt. This is synchronous, and takes about
+ * a millisecond for a full frame.
+ */
 export function decompressFrame(stored: Uint8Array, plainBytes: number): Buffer | undefined {
   const maxOutputLength = Math.min(DECODED_BYTES_MAX, plainBytes + SAMPLE_BYTES)
   try {
@@ -84,17 +108,18 @@ export function decompressFrame(stored: Uint8Array, plainBytes: number): Buffer 
 }
 
 /**
- * Lays out the plain bytes of a pack.
+ * Lays out the plaintext of a pack.
  *
- * @param options.headKey if given, the pack begins with a head whose table this key authenticates, and which reserves the space for the header of the envelope
- * @returns pieces that add up to whole parts, and the table that they contain
+ * @param options.headKey if set, the pack starts with a head, which contains a copy of the table
+ *   that this key authenticates, and reserves space for the envelope header
+ * @returns the plaintext, in pieces that add up to a whole number of parts, and the pack's table
  */
 export function encodePack(
   kind: PackKind,
   frames: readonly EncodedFrame[],
   { headKey }: { headKey?: HistoryKey | undefined } = {},
 ): { plain: Uint8Array[]; table: BlobTable } {
-  // Without the bytes, so that the caller can keep the table and free them.
+  // The table omits the frames' bytes, so that the caller can keep the table and still free them.
   const table: BlobTable = { kind, frames: frames.map(({ bytes: _, ...frame }) => frame) }
   if (headKey) {
     const tableBytes = tableBytesOf(table) + FRAME_HEAD_BYTES
@@ -135,8 +160,10 @@ function encodeTable(table: BlobTable): Buffer {
 }
 
 /**
- * @param roomBytes the bytes of the pack before its table
- * @throws DATA_LOSS
+ * Parses and validates the table of a pack.
+ *
+ * @param roomBytes the number of bytes in the pack before its table
+ * @throws DATA_LOSS if the table is corrupt
  */
 export function decodeTable(name: string, table: Buffer, roomBytes: number): BlobTable {
   const kind = PACK_KINDS[table[0]!]
@@ -168,19 +195,20 @@ function plainBytesOf({ blobs }: PackFrame): number {
   return blobs.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
 }
 
-/** Where a blob is in its pack. */
+/** The location of a blob within its pack. */
 export interface BlobPosition {
-  /** Its number in the table, from 0. */
+  /** The blob's zero-based index in the pack's table. */
   row: number
   frameOffset: number
   frameStoredBytes: number
-  /** 0 if the frame is not compressed. */
+  /** The decompressed size of the blob's frame, or 0 if the frame is not compressed. */
   framePlainBytes: number
-  /** In the plain bytes of the frame. */
+  /** The blob's offset within the decompressed frame. */
   offset: number
   sizeBytes: number
 }
 
+/** Yields the digest and position of each blob in a pack's table, in table order. */
 export function* positionsIn({ frames }: BlobTable): Generator<[Digest, BlobPosition]> {
   let row = 0
   let frameOffset = 0
@@ -199,7 +227,10 @@ export function* positionsIn({ frames }: BlobTable): Generator<[Digest, BlobPosi
   }
 }
 
-/** About how many bytes of its pack a blob takes. */
+/**
+ * Estimates how many bytes a blob occupies in its pack, after compression and including its table
+ * row.
+ */
 export function storedShare({
   sizeBytes,
   frameStoredBytes,

@@ -1,4 +1,7 @@
-/** Gets verified blobs out of consecutive parts of a pack. It needs nothing else of a vault, so any thread can do it. */
+/**
+ * Extracts verified blobs from a run, which is a range of consecutive encrypted parts of a pack.
+ * The code needs no other vault state, so it can run on any thread.
+ */
 import { hash } from 'node:crypto'
 import { type ObjectEnvelope, openParts, PART_BYTES, SEALED_PART_BYTES } from './envelope.js'
 import { type BlobPosition, decompressFrame } from './pack.js'
@@ -6,20 +9,29 @@ import { type BlobPosition, decompressFrame } from './pack.js'
 export interface SealedRun {
   pack: ObjectEnvelope
   secret: Uint8Array
-  /** The number of the first part in `sealed`. */
+  /** The index of the first part in `sealed`. */
   from: number
   sealed: Uint8Array
-  /** All in these parts. `name` is the digest in hexadecimal digits. */
+  /**
+   * The blobs to extract, which must all lie within these parts. `name` is the blob's digest in
+   * hex.
+   */
   blobs: { position: BlobPosition; name: string }[]
 }
 
-/** One entry for each blob. Undefined if it is damaged. */
+/** The bytes of each requested blob, in order. An entry is undefined if the blob is corrupt. */
 export type OpenedRun = (Uint8Array | undefined)[]
 
-/** Decrypting or hashing this much takes about a millisecond. */
+/**
+ * Number of parts to decrypt or hash before yielding to the event loop. They take about a
+ * millisecond.
+ */
 const TURN_PARTS = 16
 
-/** Decrypts `sealed` in place. The blobs are views on it, or on their decompressed frames. */
+/**
+ * Decrypts `sealed` in place, and returns the requested blobs after verifying their hashes. The
+ * results are views into `sealed` or into decompressed frames.
+ */
 export async function openRun({
   pack,
   secret,
@@ -52,7 +64,7 @@ export async function openRun({
     }
     return frames.get(frameOffset)?.subarray(offset, offset + sizeBytes)
   }
-  // Many files may have the same blob.
+  // The same blob may be requested for many files.
   const verified = new Map<string, Uint8Array | undefined>()
   let hashedBytes = 0
   for (const { position, name } of blobs) {
@@ -67,7 +79,10 @@ export async function openRun({
   return blobs.map(({ name }) => verified.get(name))
 }
 
-/** The memory below the blobs, without Node's pool for small buffers, which others share. */
+/**
+ * Returns the ArrayBuffers that back the blobs. Node's pool for small buffers is excluded, because
+ * other code shares it.
+ */
 export function buffersOf(blobs: OpenedRun): ArrayBuffer[] {
   const buffers = new Set(blobs.flatMap((bytes) => (bytes ? [bytes.buffer as ArrayBuffer] : [])))
   return [...buffers].filter(({ byteLength }) => byteLength > 2 * Buffer.poolSize)

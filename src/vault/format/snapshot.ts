@@ -1,31 +1,45 @@
-/** A snapshot names one sealed state. It is written last, so the vault has everything that it refers to. */
+/**
+ * The format of snapshots. A snapshot refers to one sealed state of the cluster. It is written
+ * last, so everything that it refers to is already in the vault.
+ */
 import * as z from 'zod/mini'
 import { newerData } from '../../base/index.js'
 import { type Block, parseBlock, parseNote } from '../../chain/index.js'
 import { damagedObject, hashInName } from './envelope.js'
 
-/** The chain is stored in blobs of this many blocks, which snapshots share. */
+/** Number of history blocks in each blob of the stored chain. Snapshots share these blobs. */
 export const BLOCKS_PER_BLOB = 64
 
 const whole = z.int().check(z.nonnegative())
 const NOTES = z.array(z.string()).check(z.minLength(1))
 
 const FIELDS = z.object({
-  /** Orders the snapshots, whatever the clocks said. */
+  /** A sequence number that orders the snapshots independently of any clock. */
   sequence: whole,
-  /** The name of the vault, by which cold policies refer to it. */
+  /** The name of the vault, which cold storage policies use to refer to it. */
   vault: z.string(),
-  /** The folders whose contents are in the vault. */
+  /** The folders that the snapshot backs up. */
   paths: z.array(z.string()),
-  /** The folders and buckets whose contents are left out on purpose. Absent if there are none. Needs level 2. */
+  /**
+   * The folders and buckets that are deliberately excluded from the backup. Absent if there are
+   * none. Requires feature level 2.
+   */
   excludedPaths: z.optional(z.array(z.string())),
-  /** The digests of the blobs with the earlier blocks. */
+  /** The digests of the blobs that contain the earlier history blocks. */
   chain: z.array(z.string().check(z.regex(/^[0-9a-f]{64}$/))),
-  /** The blocks after these, with their signatures. The last one has sealed the state. */
+  /**
+   * The signed history blocks that follow those in `chain`. The last one seals the snapshot's
+   * state.
+   */
   blocks: NOTES,
-  /** The CIDs of the files that could not be read, and those of `paths` that were no folders. */
+  /**
+   * The CIDs of the files that could not be read, and any entries of `paths` that were not folders.
+   */
   missing: z.array(z.string()),
-  /** Settings that blocks don't seal. With them, a rebuilt cluster keeps, locks and uploads as before. */
+  /**
+   * Settings that are not part of the sealed state. With these and the following fields, a rebuilt
+   * cluster has the same retention, locking and upload behavior as before.
+   */
   rules: z.object({
     retention: z.object({
       allMs: whole,
@@ -42,24 +56,32 @@ const FIELDS = z.object({
   lockMs: whole,
   limitBytesPerSecond: whole,
   isOverflow: z.optional(z.boolean()),
-  /** The feature level of the cluster. Missing for level 1. */
+  /** The cluster's feature level. Absent for level 1. */
   level: z.optional(whole),
 })
 
 export type SnapshotFields = z.infer<typeof FIELDS>
 
 export interface VaultSnapshot extends SnapshotFields {
-  /** The name of its object in the store. */
+  /** The name of the snapshot's object in the store. */
   name: string
-  /** 12 hexadecimal digits, by which people choose it. */
+  /** The short id (12 hex digits) with which users select the snapshot. */
   id: string
-  /** The history block that has sealed its state. */
+  /** The history block that sealed the snapshot's state. */
   block: Block
-  /** By the clock of the store. Unlike the time of the block, no member can choose it. */
+  /**
+   * The upload time according to the store's clock. Unlike the block's timestamp, no member can
+   * choose it.
+   */
   storedAtMs: number
 }
 
-/** @throws DATA_LOSS, or the error of `newerData` if only a newer program can decode it */
+/**
+ * Parses the decrypted JSON of a snapshot.
+ *
+ * @throws the error from `newerData` if only a newer version can decode it, or DATA_LOSS if it is
+ *   corrupt
+ */
 export function decodeSnapshot(
   { name, storedAtMs }: { name: string; storedAtMs: number },
   bytes: Buffer,
@@ -81,7 +103,11 @@ export function decodeSnapshot(
   }
 }
 
-/** @throws DATA_LOSS */
+/**
+ * Parses a blob that contains a list of signed history blocks.
+ *
+ * @throws DATA_LOSS if the blob is corrupt
+ */
 export function decodeBlocks(bytes: Buffer): string[] {
   try {
     return NOTES.parse(JSON.parse(bytes.toString()))
@@ -90,12 +116,12 @@ export function decodeBlocks(bytes: Buffer): string[] {
   }
 }
 
-/** The oldest first. */
+/** Compares two snapshots, for sorting from oldest to newest. */
 export function compareSnapshots(a: VaultSnapshot, b: VaultSnapshot): number {
   return a.sequence - b.sequence || a.block.height - b.block.height || a.storedAtMs - b.storedAtMs
 }
 
-/** The short form that people see. */
+/** Returns the short id that users see for a snapshot: the first 12 hex digits of its hash. */
 export function snapshotIdOf(name: string): string {
   return hashInName(name).slice(0, 12)
 }

@@ -1,4 +1,8 @@
-/** `/dps/vault`: members ask the writer of a vault, because only it has an index, or the folder. See docs/internals/formats.md. */
+/**
+ * The `/dps/vault` protocol, with which members send requests to a vault's writer. They go through
+ * the writer because only it has the blob index and, for a vault in a folder, access to that
+ * folder. See docs/internals/formats.md.
+ */
 import {
   type AbortOptions,
   DAY_MS,
@@ -20,12 +24,15 @@ const INIT = {
   maxBodyBytes: MAX_CHUNK_BYTES,
   maxInFlightPerPeer: 32,
 }
-/** A new writer may have to read the tables of all packs first. */
+/**
+ * Timeout for reads. It is long because a new writer may first have to read the tables of all
+ * packs.
+ */
 const READ_TIMEOUT_MS = 5 * MINUTE_MS
 const ACTIVITY_TIMEOUT_MS = 2_000
 const NOTHING = new Uint8Array(0)
 
-/** What a writer does for the other members. */
+/** The operations that a vault's writer performs on behalf of other members. */
 export interface WriterMethods {
   read(name: string, digest: Digest, options: AbortOptions): Promise<Uint8Array>
   run(request: VaultTaskRequest, options: AbortOptions): Promise<VaultReport>
@@ -33,7 +40,10 @@ export interface WriterMethods {
   activity(name: string): VaultActivity | undefined
 }
 
-/** Calls the writer of a vault on another member. Errors of the writer are passed on. */
+/**
+ * Sends requests to a vault's writer on another member. The writer's errors are rethrown to the
+ * caller.
+ */
 export class WriterClient implements Part {
   readonly serviceId = 'vault-client'
   readonly #calls: CallClient
@@ -42,15 +52,21 @@ export class WriterClient implements Part {
     this.#calls = new CallClient(components, INIT)
   }
 
+  /** Starts the underlying protocol client. */
   start(): Promise<void> {
     return this.#calls.start()
   }
 
+  /** Stops the underlying protocol client. */
   stop(): Promise<void> {
     return this.#calls.stop()
   }
 
-  /** Fetches one blob by its SHA-256, and verifies it. @throws DATA_LOSS if the writer has sent other bytes */
+  /**
+   * Fetches a blob from the writer by its SHA-256 hash, and verifies it.
+   *
+   * @throws DATA_LOSS if the response doesn't match the hash
+   */
   async read(
     { name, writer }: VaultRecord,
     digest: Digest,
@@ -83,13 +99,14 @@ export class WriterClient implements Part {
     return parsed(body.slice())
   }
 
+  /** Asks the writer for a list of the vault's most recent snapshots. */
   async snapshots({ name, writer }: VaultRecord, { signal }: AbortOptions): Promise<SnapshotList> {
     const request = { payload: Buffer.from(name) }
     const options = { signal, timeoutMs: READ_TIMEOUT_MS }
     return parsed((await this.#calls.call(writer, 'snapshots', request, options)).body.slice())
   }
 
-  /** The task that the writer is running. Undefined if it is idle. */
+  /** Returns the task that the writer is currently running, or undefined if it is idle. */
   async activity(
     { name, writer }: VaultRecord,
     { signal }: AbortOptions,
@@ -103,7 +120,10 @@ export class WriterClient implements Part {
   }
 }
 
-/** Returns the part that answers {@link WriterClient}. Peers that are not members get PERMISSION_DENIED. */
+/**
+ * Creates the server for the requests of {@link WriterClient}. It rejects peers that are not
+ * members with PERMISSION_DENIED.
+ */
 export function writerServer(
   {
     isMember,

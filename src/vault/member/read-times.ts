@@ -1,4 +1,7 @@
-/** Tells the cluster which contents were read on this node, so that they don't become cold. */
+/**
+ * Reports to the cluster which files were read on this node, so that they are not moved to cold
+ * storage.
+ */
 
 import type { CID } from 'multiformats/cid'
 import {
@@ -27,27 +30,38 @@ import { CONTENTS_AT_ONCE } from '../tasks/turn.js'
 
 export interface ReadTimesComponents {
   metadata: Pick<Metadata, 'execute' | 'read'>
-  /** This node's replica, if it is open. */
+  /** Returns this node's replica of the state, or undefined if it is not open. */
   state(): Getter | undefined
-  /** The cluster's time. */
+  /** The cluster-wide clock. */
   clock: WallClock
   log: Log
 }
 
-/** The reads of this time share a command. */
+/** How long reads are collected before they are recorded in a single command. */
 const GATHER_MS = 250
-/** Without a quorum, further reads are forgotten. Their files then become cold too early, which only costs time. */
+/**
+ * Maximum number of reads that wait to be recorded, for example while there is no quorum.
+ * Additional reads are dropped. Their files may then move to cold storage too early, which only
+ * makes them slower to read.
+ */
 const WAITING_MAX = 20_000
-/** The least time between two notes for one content. */
+/** Minimum interval between two recorded reads of the same file. */
 const NOTED_MS_MIN = 1_000
-/** While files are read, the oldest time of use is looked up at this interval. */
+/** How often the oldest last-use time is refreshed while files are being read. */
 const OLDEST_EVERY_MS = 10_000
 
+/**
+ * Collects the reads on this node, and records them in batches as last-use times in the replicated
+ * state.
+ */
 export class ReadTimes extends WorkerPart implements Part {
   readonly serviceId = 'read-times'
   readonly #components: ReadTimesComponents
   readonly #waiting = new Map<string, FileId>()
-  /** The time of use of the content that would move to the overflow next, and when that was looked up. */
+  /**
+   * The last-use time of the file that would move to the overflow vault next, and the time at which
+   * it was looked up.
+   */
   #oldest = { usedAtMs: 0, atMs: 0 }
   #mustLookUp = false
   protected readonly worker: PacedWorker
@@ -65,7 +79,10 @@ export class ReadTimes extends WorkerPart implements Part {
     )
   }
 
-  /** Notes that a content was read. Doesn't wait. A read is ignored if the cluster has recorded a recent one. */
+  /**
+   * Queues a read of a file for recording, and returns immediately. The read is ignored if the
+   * cluster has already recorded a recent one.
+   */
   note(cid: CID): void {
     const state = this.#components.state()
     const content = state?.get(VAULTS_KEY) && contentOf(state, cid.bytes)
@@ -77,12 +94,12 @@ export class ReadTimes extends WorkerPart implements Part {
       const { usedAtMs, atMs } = this.#oldest
       this.#mustLookUp ||= Math.abs(nowMs - atMs) > OLDEST_EVERY_MS
       if (this.#mustLookUp) this.worker.wakeWithin(GATHER_MS)
-      // Contents stay about as long as the oldest one has.
+      // The age of the least recently used file is an estimate of how long files stay local.
       const staysMs = atMs === 0 ? 0 : nowMs - usedAtMs
       everyMs = Math.min(everyMs, DAY_MS, Math.max(NOTED_MS_MIN, NOTED_SHARE * staysMs))
     }
     if (nowMs - content.usedAtMs < everyMs || this.#waiting.has(keyOf(cid.bytes))) return
-    // The segments of a file move one by one.
+    // The segments of a file move to cold storage individually, so each has its own last-use time.
     for (const fileId of [...storedAs(state, cid.bytes), cid.bytes])
       if (contentOf(state, fileId)?.usedAtMs !== undefined) this.#waiting.set(keyOf(fileId), fileId)
     this.worker.wakeWithin(GATHER_MS)
@@ -92,7 +109,7 @@ export class ReadTimes extends WorkerPart implements Part {
     const { metadata, clock } = this.#components
     const view = await metadata.read({ stale: true, signal })
     const oldest = { usedAtMs: clock.now(), atMs: clock.now() }
-    // The sample of a group is its oldest content.
+    // A group's sample is its least recently used record.
     for await (const { sample } of tierGroups(view, { signal }))
       if (coldRuleOf(view, sample))
         oldest.usedAtMs = Math.min(oldest.usedAtMs, sample.usedAtMs ?? oldest.atMs)

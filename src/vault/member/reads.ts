@@ -1,4 +1,7 @@
-/** Lets every read of the cluster use the vaults: for cold files, and for chunks that no member can send. */
+/**
+ * Adds the vaults as a source for all reads in the cluster. They serve cold files, and chunks that
+ * no member can provide.
+ */
 
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, copyBytes, DpsError, raceSignal, toDpsError } from '../../base/index.js'
@@ -32,19 +35,24 @@ import type { Repositories } from './repositories.js'
 export interface VaultReadsComponents {
   metadata: StateReader
   repositories: Pick<Repositories, 'of'>
-  /** Undefined without a network. */
+  /** The client for calling vault writers. Undefined if the node has no network. */
   client: Pick<WriterClient, 'read'> | undefined
-  /** Whether this node is connected to another one. */
+  /** Checks whether this node is connected to the given peer. */
   isConnected(peerId: string): boolean
   peerId: string
 }
 
-/** After a miss, the packs are listed again if the listing is older, or the writer has worked since. */
+/**
+ * How long a pack listing stays fresh. When a blob is not found, the packs are listed again if the
+ * listing is older than this, or if the writer has run a task since.
+ */
 const LISTING_MS = 30_000
-/** A fetch that waits for peers looks so often whether its block has become cold. */
+/**
+ * How often a fetch that is waiting for peers checks whether its block has moved to cold storage.
+ */
 const COOLED_POLL_MS = 200
 
-/** Cancels the work as soon as `isOver` returns a truthy value. */
+/** Runs `work`, and cancels it as soon as polling `isOver` returns a truthy value. */
 async function until<T>(
   isOver: () => unknown,
   work: (options: AbortOptions) => Promise<T>,
@@ -54,7 +62,7 @@ async function until<T>(
   const ending = new AbortController()
   const end = () => ending.abort(signal?.reason ?? new DpsError('CANCELLED', 'it is cold now'))
   const look = async () => isOver() && end()
-  // The state may have been closed.
+  // `isOver` throws if the state has been closed.
   const timer = setInterval(() => look().catch(() => {}), COOLED_POLL_MS)
   signal?.addEventListener('abort', end)
   try {
@@ -65,7 +73,10 @@ async function until<T>(
   }
 }
 
-/** Whether the vault has packs that this cluster can't open, and a key that it lacks. */
+/**
+ * Checks whether the vault has both packs that this cluster can't open and a key that this cluster
+ * doesn't know.
+ */
 async function mayNeedOtherKey(
   { tableless, store }: Repository,
   { state }: VaultRecord,
@@ -73,11 +84,12 @@ async function mayNeedOtherKey(
 ): Promise<boolean> {
   if (tableless.size === 0) return false
   const known = [...state.keys.map((key) => keyObject(key).name), ...state.foreignKeys]
-  // Asks the store directly, so that a running task keeps its own listing.
+  // Query the store directly, so that the listing of a running task is not changed.
   const listed = await store.list('keys/', options)
   return listed.some(({ name }) => isObjectName('keys', name) && !known.includes(name))
 }
 
+/** Reads blobs from the vaults, either through a vault's writer or directly from its store. */
 export class VaultReads {
   readonly #components: VaultReadsComponents
   readonly #listings = new WeakMap<
@@ -91,27 +103,32 @@ export class VaultReads {
     this.#components = components
   }
 
-  /** Calls the listener when a vault has failed to deliver. Returns a function that removes it. */
+  /**
+   * Registers a listener that is called when a read from a vault fails or finds corruption. Returns
+   * a function that unregisters it.
+   */
   onFailure(listener: (vault: VaultRecord) => void): () => void {
     this.#listeners.add(listener)
     return () => this.#listeners.delete(listener)
   }
 
+  /** Cancels any pack listings that are in progress. */
   stop(): void {
     this.#stopping.abort(new DpsError('CANCELLED', 'the node is stopping'))
   }
 
   /**
-   * Returns a fetch session for a content that asks the peers, and the vaults if a block is cold or the peers fail.
-   * For a cold block, `fetch` throws DATA_LOSS if all vaults lack a block, and otherwise UNAVAILABLE.
+   * Returns a fetch session that reads a file from peers, and uses the vaults if a block is cold or
+   * the peers fail. If a cold block can't be read, `fetch` throws DATA_LOSS if it is missing from
+   * every vault, and UNAVAILABLE otherwise.
    *
-   * @param open opens the session with the peers, when it is first needed
+   * @param open opens the session with the peers. It is called on first use.
    */
   session(root: CID, open: () => ContentSession): ContentSession {
     const { metadata } = this.#components
     let peers: ContentSession | undefined
     let isClosed = false
-    /** True once the peers have failed, so that not each block waits for them. */
+    /** True once the peers have failed, so that later blocks don't wait for them again. */
     let prefersVaults = false
     let hasColdBlocks = false
     const withPeers = () => {
@@ -124,9 +141,10 @@ export class VaultReads {
       const view = await metadata.read({ stale: true }).catch(() => undefined)
       if (view?.get(VAULTS_KEY) === undefined) return fromPeers()
       const content = contentOf(view, root.bytes)
-      // A file that was removed while it is open is read to its end. Purged ones can't be opened.
+      // A file that is deleted while it is open can still be read to the end. Purged files can't be
+      // opened.
       if (content === undefined && !prefersVaults && !hasColdBlocks) return fromPeers()
-      /** The content that has the block, as far as that is known. */
+      /** The file or segment that contains the block, as far as it is known. */
       let stored: FileId = root.bytes
       const coldVault = () => coldVaultOf(view, root.bytes) ?? coldVaultOf(view, stored)
       const fromVaults = async () => {
@@ -137,7 +155,8 @@ export class VaultReads {
         if (into !== undefined) copyBytes(into, bytes)
         return into ?? bytes
       }
-      // The holders free what has become cold, and the peers' session would wait for them.
+      // Stop if the file becomes cold, because its holders then free it and the peer session would
+      // keep waiting for them.
       const whileHeld = <T>(work: (options: AbortOptions) => Promise<T>) =>
         content?.usedAtMs === undefined ? work(options) : until(coldVault, work, options)
       /** True if the block may be in a cold segment. */
@@ -168,21 +187,26 @@ export class VaultReads {
     return { fetch, peers: () => peers?.peers() ?? [], close }
   }
 
-  /** Whether connected members should have what this node lacks of a content. */
+  /**
+   * Checks whether connected members should be able to provide the parts of a file that this node
+   * is missing.
+   */
   #isAtPeers(view: View, fileId: FileId): boolean {
     const { isConnected } = this.#components
     return this.#copiesNear(view, fileId) > 0 && holdersOf(view, fileId).some(isConnected)
   }
 
-  /** The copies on this node, and on those to which it is connected. */
+  /** Counts the copies of a file on this node and on the nodes that it is connected to. */
   #copiesNear(view: View, fileId: FileId): number {
     const { peerId: self, isConnected } = this.#components
     return copiesCount(view, fileId, (peerId) => peerId === self || isConnected(peerId))
   }
 
   /**
-   * @param cold the vault that should have the block
-   * @throws DATA_LOSS if all vaults have answered and lack it, otherwise UNAVAILABLE
+   * Reads a block from the first vault that can provide it. Healthy vaults are tried first.
+   *
+   * @param cold the name of the vault that should have the block
+   * @throws DATA_LOSS if every vault responded and none has the block, otherwise UNAVAILABLE
    */
   async #fromAny(
     view: View,
@@ -190,7 +214,7 @@ export class VaultReads {
     { cid }: BlockRef,
     options: AbortOptions,
   ): Promise<Uint8Array> {
-    // A silent vault would delay each block.
+    // An unresponsive vault would delay every block, so it is tried last.
     const rank = ({ name }: VaultRecord) =>
       2 * Number(isVaultSound(view, name)) + Number(name === cold)
     const errors = new Map<string | undefined, DpsError>()
@@ -215,7 +239,8 @@ export class VaultReads {
         },
       )
     const isLost = [...errors.values()].every(({ code }) => code === 'DATA_LOSS')
-    // The reader may be a guest, who must not learn where the vault is.
+    // The message omits the details, because the reader may be a guest who must not learn where the
+    // vault is.
     const what =
       cause?.code === 'DATA_LOSS'
         ? 'a part of it is missing or damaged there'
@@ -245,10 +270,13 @@ export class VaultReads {
   }
 
   /**
-   * Reads one blob by its SHA-256, for another member.
+   * Reads a blob by its SHA-256 hash on behalf of another member.
    *
-   * @throws NOT_FOUND if there is no such vault, DATA_LOSS if the blob is missing or damaged, UNAVAILABLE with
-   * the reason OTHER_KEY if it may be in a pack of another cluster; the errors of the store
+   * @throws NOT_FOUND if the vault doesn't exist
+   * @throws DATA_LOSS if the blob is missing or corrupt
+   * @throws UNAVAILABLE with the reason OTHER_KEY if the blob may be in a pack that another cluster
+   *   wrote
+   * @throws any error from the store
    */
   async read(name: string, digest: Digest, options: AbortOptions): Promise<Uint8Array> {
     return this.#here(

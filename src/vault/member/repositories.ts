@@ -1,4 +1,4 @@
-/** The vaults that this member has open. Each is opened at its first use. */
+/** Manages the vault repositories that are open on this member. Each one is opened on first use. */
 import { readdir, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type AbortOptions, readAhead, SerialQueue, wireBytes } from '../../base/index.js'
@@ -26,11 +26,14 @@ export interface RepositoriesComponents {
   metadata: StateReader
   memberKeys: Pick<MemberKeys, 'find' | 'createSecret'>
   meter: Pick<TrafficMeter, 'count'>
-  /** The folder for the indexes. */
+  /** The folder that contains the blob indexes. */
   path: string
 }
 
-/** The fields are described in `protos/dps/api/v1/vaults.proto`. */
+/**
+ * A summary of a vault's most recent snapshots. The fields are described in
+ * `protos/dps/api/v1/vaults.proto`.
+ */
 export interface SnapshotList {
   snapshots: {
     id: string
@@ -42,9 +45,13 @@ export interface SnapshotList {
   damaged: number
 }
 
-/** Each one costs a request. */
+/** Maximum number of snapshots to list. Each one costs a request to the store. */
 const LISTED_SNAPSHOTS_MAX = 100
 
+/**
+ * Caches one open repository for each vault, and reopens it if its address or credentials change or
+ * its index fails.
+ */
 export class Repositories {
   readonly #components: RepositoriesComponents
   readonly #open = new Map<string, { access: string; repository: Repository }>()
@@ -55,9 +62,9 @@ export class Repositories {
   }
 
   /**
-   * The open repository of a vault. Sends no request to the store.
+   * Returns the repository of a vault, opening it if necessary. This sends no request to the store.
    *
-   * @throws UNAVAILABLE if no member has sent the key for the login
+   * @throws UNAVAILABLE if no member can provide the key that decrypts the store's credentials
    */
   of({ id, settings }: VaultRecord): Promise<Repository> {
     const { location, endpoint, region, ca, login } = settings
@@ -78,7 +85,10 @@ export class Repositories {
     return new Repository({ ...parts, index: await BlobIndex.open(this.indexPath(id)) })
   }
 
-  /** The caller must close the store. */
+  /**
+   * Opens a vault's store, and returns it with the other components of a repository. The caller
+   * must close the store.
+   */
   async #partsOf(id: string, settings: VaultSettings) {
     const { metadata, memberKeys, meter } = this.#components
     const state = () => metadata.read({ stale: true })
@@ -104,10 +114,10 @@ export class Repositories {
   }
 
   /**
-   * Reads the newest snapshots, the newest first. It uses a store of its own, so it neither waits for a task nor
-   * changes what that has listed.
+   * Reads the most recent snapshots of a vault, newest first. It opens its own connection to the
+   * store, so it neither waits for a running task nor changes that task's listing.
    *
-   * @throws the errors of the store
+   * @throws any error from the store
    */
   async snapshotsOf({ id, settings }: VaultRecord, options: AbortOptions): Promise<SnapshotList> {
     const parts = await this.#partsOf(id, settings)
@@ -146,22 +156,26 @@ export class Repositories {
     }
   }
 
-  /** The folder of this node's blob index for the vault with this id. */
+  /** Returns the folder that contains this node's blob index for a vault. */
   indexPath(id: string): string {
     return join(this.#components.path, id)
   }
 
-  /** Gives an index to a new id of the same vault, which then needn't download the table of each pack again. */
+  /**
+   * Reassigns a vault's index to the vault's new id, so that the pack tables don't have to be
+   * downloaded again.
+   */
   moveIndex(fromId: string, toId: string): Promise<void> {
     return this.#changes.run(async () => {
       await this.#close(fromId)
-      // This node may have none, and it is only a cache.
+      // Errors are ignored, because this node may have no index, and the index is only a cache.
       await rename(this.indexPath(fromId), this.indexPath(toId)).catch(() => {})
     })
   }
 
   /**
-   * Encrypts a login for the replicated state, with a new key that former members don't have. Empty without a login.
+   * Encrypts a store's credentials for the replicated state, using a new key that former members
+   * don't have. Returns an empty array if there are no credentials.
    */
   async encryptLogin(login: VaultLogin | undefined): Promise<VaultSettings['login']> {
     if (login === undefined) return new Uint8Array(0)
@@ -169,7 +183,11 @@ export class Repositories {
     return wireBytes(key.encrypt(Buffer.from(JSON.stringify(login))))
   }
 
-  /** Decrypts the login of a vault. Undefined if it has none. @throws like {@link of} */
+  /**
+   * Decrypts the credentials of a vault's store. Returns undefined if the vault has none.
+   *
+   * @throws the same errors as {@link of}
+   */
   async loginOf(
     { login }: VaultSettings,
     options: AbortOptions = {},
@@ -179,7 +197,7 @@ export class Repositories {
     return key ? JSON.parse(Buffer.from(key.decrypt(login)).toString()) : undefined
   }
 
-  /** Deletes the indexes of all other vaults. */
+  /** Closes and deletes the local indexes of all vaults except those in `ids`. */
   keepOnly(ids: readonly string[]): Promise<void> {
     return this.#changes.run(async () => {
       for (const id of await readdir(this.#components.path).catch(() => [])) {
@@ -190,6 +208,7 @@ export class Repositories {
     })
   }
 
+  /** Closes all open repositories, and rejects any later attempt to open one. */
   async close(): Promise<void> {
     await this.#changes.close()
     for (const id of this.#open.keys()) await this.#close(id)

@@ -1,4 +1,4 @@
-/** Decides when the tasks of a vault are due. Pure. */
+/** Pure functions that decide when a vault's tasks are due. */
 import { DAY_MS, DpsError, isWrongDate } from '../../base/index.js'
 import type { VaultRecord } from '../../metadata/index.js'
 import { renewalOf } from '../plan/lock-times.js'
@@ -7,35 +7,44 @@ import type { VaultTask } from '../tasks/report.js'
 
 export const CHECK_EVERY_MS = 30 * DAY_MS
 const PRUNE_EVERY_MS = DAY_MS
-/** The first check comes early, but doesn't follow the first backup at once. */
+/**
+ * Delay between adding a vault and its first check. The check comes early, but not immediately
+ * after the first backup.
+ */
 const FIRST_CHECK_MS = DAY_MS
 const NEVER = Number.POSITIVE_INFINITY
 
 export interface ScheduleFacts {
   nowMs: number
-  /** Of the newest block. */
+  /** The height of the newest history block. */
   height: number
-  /** See `purgesOf`. */
+  /** A hash that changes whenever a file is purged. See `purgesOf`. */
   purges: string
-  /** Whether a read has failed since the last task. */
+  /** True if a read from the vault has failed since the last task. */
   isDoubted: boolean
   mustCool: boolean
   mustRecall: boolean
 }
 
-/** Whether a task writes to the vault, or relies on nobody else doing so. */
+/**
+ * Checks whether a task needs write ownership of the vault, because it either writes to it or
+ * relies on no other cluster doing so.
+ */
 export function isWriting(task: VaultTask): boolean {
   return task !== 'recall' && task !== 'check'
 }
 
-/** The error for writing to a vault from which the cluster was rebuilt. */
+/**
+ * Creates the error for an attempt to write to a read-only vault. A vault is read-only after the
+ * cluster was rebuilt from it.
+ */
 export function onlyReads(name: string): DpsError {
   return new DpsError('FAILED_PRECONDITION', `this cluster only reads the vault '${name}'`, {
     hint: `if the former cluster is gone for good, run: dps-node vault take-over ${name}`,
   })
 }
 
-/** The cluster's time at which a task is due. Infinity if it isn't. */
+/** Returns the cluster time at which a task is next due, or Infinity if it is not scheduled. */
 export function dueAtMs(task: VaultTask, vault: VaultRecord, facts: ScheduleFacts): number {
   const { settings, state } = vault
   const { newest, damage, failures } = state

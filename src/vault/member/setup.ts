@@ -1,4 +1,25 @@
-/** Adds, changes and removes vaults, and rebuilds a cluster from one. */
+/**
+ * Adds, changes, takes over and removes vaults, and rebuilds a cluster from a vault.
+ *
+ * No transaction covers both the store and the replicated state. So an operation that involves the
+ * store validates its settings and accesses the store first, and records the result in the cluster
+ * last. A wrong address or wrong credentials therefore leave the cluster unchanged. Once `add` has
+ * uploaded a key, or `rebuild` has replaced the cluster, the caller can no longer cancel, because
+ * stopping there would leave a key without a vault, or a cluster without its vault.
+ *
+ * Most of the checks here prevent data loss:
+ *
+ * - A new vault needs a location without another vault. The location must be outside the data
+ *   directory, which it would be lost with, and outside the drive, where it would back itself up.
+ * - A vault with cold files holds their only copy. It can't be removed, and it can't be moved to an
+ *   incomplete or older copy of itself unless the user forces a take-over.
+ * - A cluster can only take over a vault from its own history, because it would prune the snapshots
+ *   of an unrelated cluster.
+ * - A rebuilt cluster treats the vault as read-only until the user takes it over, because the
+ *   rebuild may be a rehearsal while the original cluster is still running.
+ *
+ * See docs/internals/vaults.md for how a take-over stops the previous owner.
+ */
 
 import { randomBytes } from 'node:crypto'
 import { realpath, rm } from 'node:fs/promises'
@@ -84,17 +105,20 @@ export interface VaultSetupComponents {
   cluster: Pick<Cluster, 'rebuild'>
   memberKeys: Pick<MemberKeys, 'add' | 'createSecret' | 'find'>
   repositories: Pick<Repositories, 'encryptLogin' | 'loginOf' | 'indexPath' | 'moveIndex'>
-  /** The cluster's time. */
+  /** The cluster-wide clock. */
   clock: WallClock
-  /** The size of the files for which the nodes still have room. */
+  /** Returns how many more bytes of files the nodes can store. */
   usableBytes(options: AbortOptions): Promise<number>
-  /** Whether a folder is on a disk that also has this node's own data. */
+  /** Checks whether a folder is on the same disk as any of this node's own data. */
   isOnOwnDisk(folder: string): Promise<boolean>
   dataDir: string
   peerId: string
 }
 
-/** Settings that are not given stay as they are, or get their defaults. */
+/**
+ * Changes to a vault's settings. An omitted setting keeps its current value, or gets its default in
+ * a new vault.
+ */
 export type VaultChanges = Partial<
   VaultAddress &
     Pick<VaultSettings, 'paths' | 'excludedPaths' | 'limitBytesPerSecond' | 'lockMs' | 'isOverflow'>
@@ -114,16 +138,22 @@ const DEFAULTS: VaultSettings = {
   lockMs: 0,
   isReadOnly: false,
 }
-/** Locks are renewed, so longer ones protect nothing more. But nobody can take back a typing error. */
+/**
+ * Maximum Object Lock duration. Locks are renewed automatically, so a longer one adds no
+ * protection, and a lock that a typo made too long can't be shortened.
+ */
 const LOCK_MS_MAX = 366 * DAY_MS
 const LIMIT_BYTES_MIN = 1024
-/** All vaults share one record of the state. */
+/**
+ * Maximum length of a vault's settings as JSON. They are limited because all vaults share one
+ * record in the replicated state.
+ */
 const SETTINGS_CHARS_MAX = 16 * 1024
 
 type AddOptions = Omit<StoreCreateOptions, 'isLocked'> & { dryRun?: boolean }
 type WaitOptions = AbortOptions & Pick<UnlockInit, 'onWait'>
 
-/** Settings, with the login before its encryption. */
+/** A vault's settings, together with the unencrypted credentials of its store. */
 interface Access {
   settings: VaultSettings
   login: VaultLogin | undefined
@@ -131,19 +161,29 @@ interface Access {
 
 interface NewVault {
   name: string
-  /** Of the record that it replaces. Empty if there is none. */
+  /** The id of the vault record that this one replaces, or an empty string if there is none. */
   formerId: string
-  /** Names the index that it gets. @default formerId */
+  /**
+   * The id of the existing local index that the new record takes over.
+   *
+   * @default formerId
+   */
   indexId?: string
   access: Access
   state: Partial<VaultState>
 }
 
-/** Each method tries the store first, and changes nothing in the cluster if that fails. */
+/**
+ * Manages the configuration of vaults. Each method accesses the store first, and leaves the cluster
+ * unchanged if that fails.
+ */
 export class VaultSetup {
   readonly #components: VaultSetupComponents
   readonly #adding = new SerialQueue()
-  /** The last vault whose key is in its store, while the cluster may lack its record. */
+  /**
+   * The last vault whose key was uploaded to its store, but whose record may not have been
+   * committed yet.
+   */
   #unrecorded: NewVault | undefined
 
   constructor(components: VaultSetupComponents) {
@@ -151,13 +191,15 @@ export class VaultSetup {
   }
 
   /**
-   * Makes a new vault. This node becomes its writer. A call that is repeated with the same recipient ends the work of
-   * the first one, or finds it done.
+   * Creates a vault, with this node as its writer. The call is idempotent: a retry with the same
+   * recipient completes an interrupted attempt, or does nothing if the vault already exists.
    *
-   * @param recipient the public key of its words
-   * @param options.dryRun only creates the bucket or folder, and tries to write and read there
-   * @throws ALREADY_EXISTS if the name is taken or the place has a vault, INVALID_ARGUMENT, FAILED_PRECONDITION if it
-   * can't be the overflow, and the errors of the store
+   * @param recipient the public key that is derived from the vault's 24 words
+   * @param options.dryRun only creates the bucket or folder, and tests writing and reading there
+   * @throws ALREADY_EXISTS if the name is taken or the location already contains a vault
+   * @throws INVALID_ARGUMENT if the settings are not valid
+   * @throws FAILED_PRECONDITION if the vault can't be used as the overflow
+   * @throws any error from the store
    */
   async add(
     name: string,
@@ -186,7 +228,8 @@ export class VaultSetup {
       settings.endpoint === (changes.endpoint ?? '')
     if (listVaults(view).some(isRepeated)) return
     checkNewVault(view, name)
-    // Once the store has a key, a caller that goes away must not leave it there without a vault.
+    // Once the key is in the store, cancellation is ignored, so that the key is not left there
+    // without a vault record.
     const toTheEnd = { ...options, signal: undefined }
     const begun = this.#unrecorded
     if (begun && isRepeated({ name: begun.name, settings: begun.access.settings }))
@@ -236,11 +279,13 @@ export class VaultSetup {
   }
 
   /**
-   * Changes the settings of a vault. With a `location`, this node becomes the writer.
+   * Changes the settings of a vault. If `location` is given, this node becomes the vault's writer.
    *
-   * @throws NOT_FOUND if there is no such vault, or it is not at the new location; INVALID_ARGUMENT for wrong settings;
-   * FAILED_PRECONDITION if the vault has cold files and the new location is incomplete, or if it can't be the overflow;
-   * the errors of the store
+   * @throws NOT_FOUND if the vault doesn't exist, or is not at the new location
+   * @throws INVALID_ARGUMENT if the settings are not valid
+   * @throws FAILED_PRECONDITION if the vault has cold files and the copy at the new location is
+   *   incomplete, or if the vault can't be used as the overflow
+   * @throws any error from the store
    */
   async set(name: string, changes: VaultChanges, options: AbortOptions = {}): Promise<void> {
     const { metadata, repositories, peerId } = this.#components
@@ -274,8 +319,9 @@ export class VaultSetup {
   }
 
   /**
-   * Whether a vault with cold files moves to an unfinished or older copy. Other files would be copied again, but cold ones
-   * would be lost with the former place. It reads no pack.
+   * Checks whether a vault with cold files would be moved to an incomplete or older copy of itself.
+   * Other files would simply be backed up again, but cold files would be lost together with the old
+   * location. The check doesn't download any packs.
    */
   async #losesColdFiles(
     from: VaultRecord,
@@ -284,13 +330,14 @@ export class VaultSetup {
     options: AbortOptions,
   ): Promise<boolean> {
     const { location, endpoint } = to.settings
-    // On another machine, the same path is another folder.
+    // On a different machine, the same path is a different folder.
     const isSameMachine = isInS3(to.settings) || writer === from.writer
     if (isSameMachine && location === from.settings.location && endpoint === from.settings.endpoint)
       return false
     const isWhole = await withStore(to, async (store) => {
       const listed = await store.list('packs/', options)
-      // Read after the listing, during which the former writer may have made more files cold.
+      // Read the state after the listing, because the previous writer may have offloaded more files
+      // in the meantime.
       const view = await this.#components.metadata.read(options)
       if (!hasColdContents(view, from.name)) return true
       const { id, state } = vaultNamed(view, from.name)
@@ -301,7 +348,8 @@ export class VaultSetup {
           isObjectSize(sizeBytes) || state.damagedPacks.includes(name) ? name : [],
         ),
       )
-      // Packs that the original has pruned since may make up the number.
+      // The count alone is not enough, because it may include packs that have since been pruned
+      // from the original.
       const named = await this.#packsInCatalog(store, state.catalog, options)
       return (
         copied.size >= state.packs &&
@@ -312,7 +360,10 @@ export class VaultSetup {
     return !isWhole
   }
 
-  /** All tree packs, and a sample of the others. Undefined if the catalog is missing or damaged. */
+  /**
+   * Returns the packs that a catalog lists: all tree packs and a sample of the data packs. Returns
+   * undefined if the catalog is missing or corrupt.
+   */
   async #packsInCatalog(
     store: ObjectStore,
     catalog: string,
@@ -331,10 +382,10 @@ export class VaultSetup {
   }
 
   /**
-   * The files that have overflowed come back when the overflow ends. A vault that fails may always stop being the
-   * overflow, so that another one can take its place.
+   * Checks that the nodes have enough free space for the files that return when a vault stops being
+   * the overflow. An unhealthy vault always passes, so that it can be replaced by another one.
    *
-   * @throws RESOURCE_EXHAUSTED if they don't fit
+   * @throws RESOURCE_EXHAUSTED if the files don't fit
    */
   async #checkRoomToReturn(view: View, name: string, options: AbortOptions): Promise<void> {
     if (!isVaultSound(view, name)) return
@@ -349,9 +400,10 @@ export class VaultSetup {
   }
 
   /**
-   * Makes the cluster forget a vault. The objects stay in the store.
+   * Removes a vault from the cluster's configuration. Its objects stay in the store.
    *
-   * @throws NOT_FOUND if there is no such vault, FAILED_PRECONDITION if it has cold files or a policy names it
+   * @throws NOT_FOUND if the vault doesn't exist
+   * @throws FAILED_PRECONDITION if the vault has cold files or a policy refers to it
    */
   async remove(name: string, options: AbortOptions = {}): Promise<void> {
     const { metadata } = this.#components
@@ -371,10 +423,13 @@ export class VaultSetup {
   }
 
   /**
-   * Makes this cluster the one that writes to an existing vault. Another one stops when it sees the new key.
+   * Makes this cluster the owner of an existing vault. The previous owner stops writing when it
+   * sees the new key that this adds.
    *
-   * @param options.force also if the cluster doesn't know the newest snapshot, or a new location is incomplete
-   * @throws FAILED_PRECONDITION if the vault has the files of an unrelated cluster, and the errors of `UnlockedVault.open`
+   * @param options.force takes over even if the newest snapshot is not part of this cluster's
+   *   history, or if the copy at a new location is incomplete
+   * @throws FAILED_PRECONDITION if the vault belongs to an unrelated cluster, and any error from
+   *   `UnlockedVault.open`
    */
   async takeOver(
     name: string,
@@ -389,7 +444,7 @@ export class VaultSetup {
         ? vaultNamed(view, name)
         : listVaults(view).find((each) => each.name === name)
     if (former === undefined) checkNewVault(view, name)
-    // The folders are checked below, when those of the newest snapshot are known.
+    // The folders are validated below, once the folders of the newest snapshot are known.
     const { paths: _, excludedPaths: __, ...ofAccess } = changes
     const given = await this.#changed(former?.settings ?? DEFAULTS, ofAccess)
     await this.#unlocked(given, words, options, async (vault) => {
@@ -432,10 +487,11 @@ export class VaultSetup {
   }
 
   /**
-   * Replaces this node's empty cluster by one with the state of a snapshot. It fetches the contents in the background,
-   * and only reads the vault: this may be a rehearsal, while the former cluster still writes there.
+   * Replaces this node's empty cluster with one that is restored from a vault snapshot. The file
+   * data is fetched in the background. The new cluster treats the vault as read-only, because this
+   * may be a rehearsal while the original cluster is still writing to it.
    *
-   * @throws the errors of `UnlockedVault.open` and of `Cluster.rebuild`
+   * @throws any error from `UnlockedVault.open` or `Cluster.rebuild`
    */
   async rebuild(
     words: string,
@@ -446,7 +502,7 @@ export class VaultSetup {
     const { metadata, cluster } = this.#components
     const { settings, login } = await this.#changed(DEFAULTS, changes)
     const rebuild = async (vault: UnlockedVault, indexId: string) => {
-      // Unless a person has chosen one, the snapshot must be the newest.
+      // Unless the user chose a snapshot, it must be certain that there is no newer one.
       if (!choice.snapshotId) {
         if (vault.formatError && vault.unreadable.length > 0) throw vault.formatError
         vault.checkAllSeen(
@@ -484,7 +540,8 @@ export class VaultSetup {
         { notes, pages, states: new Set([notes.length]) },
         options,
       )
-      // From here on, a caller that goes away must not leave the cluster without its vault.
+      // From here on, cancellation is ignored, so that the new cluster is not left without its
+      // vault.
       const refused = await applyKeepingRules(metadata, snapshot.rules)
       const access = {
         login,
@@ -518,7 +575,10 @@ export class VaultSetup {
     )
   }
 
-  /** Gives this node the keys of the vault. */
+  /**
+   * Stores the keys of an unlocked vault on this node, and returns the fields of the vault's state
+   * that describe its keys and size.
+   */
   async #stateOf({ keys, foreignKeys, snapshots, repository }: UnlockedVault) {
     for (const { key } of keys) await this.#components.memberKeys.add(key)
     return {
@@ -540,7 +600,8 @@ export class VaultSetup {
     { onWait, ...options }: WaitOptions,
     use: (vault: UnlockedVault, indexId: string) => Promise<T>,
   ): Promise<T> {
-    // After a crash, it is deleted like the index of a removed vault.
+    // If the node crashes, this temporary index is later cleaned up like the index of a removed
+    // vault.
     const indexId = `unlocked-${randomBytes(4).toString('hex')}`
     const indexPath = this.#components.repositories.indexPath(indexId)
     try {
@@ -554,7 +615,12 @@ export class VaultSetup {
     }
   }
 
-  /** @param view with it, the chosen and the excluded folders are checked against the cluster */
+  /**
+   * Applies changes to a vault's settings, and validates the result.
+   *
+   * @param view if given, the included and excluded folders are checked against the cluster's
+   *   namespace
+   */
   async #changed(
     before: VaultSettings,
     { login, ...changes }: VaultChanges,
@@ -579,12 +645,14 @@ export class VaultSetup {
   }
 }
 
-/** The name of a policy that keeps cold files in the vault. */
+/**
+ * Returns the name of a policy that stores cold files in the vault, or undefined if there is none.
+ */
 async function coldPolicyOf(view: View, name: string): Promise<string | undefined> {
   return [...(await storedPolicies(view))].find(([, { cold }]) => cold?.vault === name)?.[0]
 }
 
-/** Whether the vault has cold files, or a policy would move some there. */
+/** Checks whether the vault has cold files, or a policy would move files to it. */
 async function takesColdFiles(view: View, name: string): Promise<boolean> {
   return hasColdContents(view, name) || (await coldPolicyOf(view, name)) !== undefined
 }
@@ -619,7 +687,11 @@ function checkSettings({ limitBytesPerSecond, lockMs, login: _, ...texts }: Vaul
   if (problem) throw new DpsError('INVALID_ARGUMENT', problem)
 }
 
-/** Sorted, and without those that are below another one. @throws NOT_FOUND, INVALID_ARGUMENT */
+/**
+ * Validates the folders to back up. Returns them sorted, omitting any that are inside another one.
+ *
+ * @throws NOT_FOUND if a path doesn't exist, or INVALID_ARGUMENT if it is not a folder
+ */
 function foldersOf(view: View, given: readonly string[]): string[] {
   const paths = [...new Set(given.map(plainPath))].sort()
   for (const path of paths) {
@@ -632,10 +704,12 @@ function foldersOf(view: View, given: readonly string[]): string[] {
 }
 
 /**
- * Returns the exclusions of the settings: normalized, sorted, and without those that are below another one.
+ * Validates the excluded folders. Returns them normalized and sorted, omitting any that are inside
+ * another one.
  *
- * @param former the earlier exclusions, whose folders need not exist any more
- * @throws NOT_FOUND or INVALID_ARGUMENT if a new one is not a folder below the chosen ones, or if one contains a chosen folder
+ * @param former the previous exclusions, whose folders don't have to exist anymore
+ * @throws NOT_FOUND or INVALID_ARGUMENT if a new exclusion is not a folder inside the included
+ *   folders, or if an exclusion contains an included folder
  */
 function exclusionsOf(
   view: View,
@@ -666,9 +740,10 @@ function exclusionsOf(
 }
 
 /**
- * Checks the feature level in advance. The command would be refused too, but by then the store may have got a new key.
+ * Checks in advance that the cluster's feature level supports exclusions. The command itself would
+ * also be rejected, but by then a new key may already have been uploaded to the store.
  *
- * @throws FAILED_PRECONDITION while a member may not know exclusions
+ * @throws FAILED_PRECONDITION if a member may not support exclusions yet
  */
 async function checkMayExclude(view: View): Promise<void> {
   if (readFeatureLevel(view) >= EXCLUSIONS_LEVEL) return
@@ -693,7 +768,10 @@ async function checkIsApart(folder: string, dataDir: string): Promise<void> {
   )
 }
 
-/** A vault in the cluster's own bucket or mount would copy itself without end. */
+/**
+ * Rejects a location inside the cluster's own bucket or mount, because such a vault would back
+ * itself up endlessly.
+ */
 function checkIsOutside(view: View, location: string, { name }: NewObject): void {
   const names = `${location}/${name}`.split(/[/\\]+/)
   const paths = [
@@ -713,7 +791,10 @@ function checkIsOutside(view: View, location: string, { name }: NewObject): void
   })
 }
 
-/** Writes an object, and reads it as a restore does. It has a name that vaults ignore, because a lock may keep it. */
+/**
+ * Tests a store by writing an object and reading it back the way a restore would. The object has a
+ * name that vaults ignore, because a lock may prevent its deletion.
+ */
 async function tryStore(
   store: ObjectStore,
   { location, isLocked }: { location: string; isLocked: boolean },
@@ -736,7 +817,10 @@ async function tryStore(
   }
 }
 
-/** Also proves that the access key can list versions. Without that, a restore couldn't read past an attack. */
+/**
+ * Locks a key object until `untilMs`. This also verifies that the access key can list object
+ * versions, which a restore needs to read objects that an attacker has overwritten or deleted.
+ */
 async function lockKey(
   store: ObjectStore,
   name: string,
@@ -772,7 +856,10 @@ async function checkAccess(
   })
 }
 
-/** An unrelated cluster would prune the snapshots in the vault away. */
+/**
+ * Checks that an unlocked vault belongs to this cluster, because an unrelated cluster would prune
+ * the vault's snapshots.
+ */
 async function checkBelongs(
   view: View,
   name: string,
@@ -798,7 +885,11 @@ async function checkBelongs(
   })
 }
 
-/** @param unknown a snapshot whose changes `--force` would give up too */
+/**
+ * Creates the error for moving a vault with cold files to an incomplete copy of itself.
+ *
+ * @param unknown a snapshot whose changes `--force` would also discard
+ */
 function partialCopy(name: string, { settings }: Access, unknown?: VaultSnapshot): DpsError {
   const also = unknown ? `. It also has ${unknownText(unknown)}` : ''
   const losses = `${unknown ? 'those changes and ' : ''}any cold files that it lacks`

@@ -1,4 +1,7 @@
-/** What people and dashboards are told about vaults. Every member reads it from its replica. */
+/**
+ * Computes the status, alerts and metrics of vaults. Each member derives them from its own replica
+ * of the state.
+ */
 
 import { DAY_MS, plural, shellWord } from '../../base/index.js'
 import type { Alert, Backup, WatchedVault } from '../../healing/index.js'
@@ -24,7 +27,7 @@ import { folderOfNestedVault } from '../tasks/nested-vaults.js'
 import type { VaultTask } from '../tasks/report.js'
 import { CHECK_EVERY_MS } from './schedule.js'
 
-/** Sealed changes may wait this long for their copy before there is an alert. */
+/** How long sealed changes may wait to be backed up before an alert is raised. */
 const BEHIND_MS = DAY_MS
 const CHECK_GRACE_MS = 5 * DAY_MS
 
@@ -40,7 +43,7 @@ const PURPOSES: Record<VaultTask, string> = {
   check: 'try a restore',
 }
 
-/** The summary of a vault for `status` and dashboards. Its times are 0 for "never". */
+/** Returns the summary of a vault for `status` and dashboards. A timestamp of 0 means "never". */
 export function watchedVault(
   view: Getter,
   vault: VaultRecord,
@@ -69,13 +72,19 @@ export function watchedVault(
   }
 }
 
-/** Returns the folders that the newest complete snapshot excludes, and those that the next one will. Sorted. */
+/**
+ * Returns the folders that are excluded from the newest complete snapshot or will be excluded from
+ * the next one, sorted.
+ */
 function exclusionsOf({ settings, state }: VaultRecord): string[] {
   const both = [settings, state.complete].flatMap((scope) => scope?.excludedPaths ?? [])
   return [...new Set(both)].sort()
 }
 
-/** Whether an alert casts doubt on the vault as a backup of the drive's current files. */
+/**
+ * Checks whether an alert means that the vault may not be a reliable backup of the drive's current
+ * files.
+ */
 function isAboutBackup({ id }: Alert): boolean {
   return ![LOST_BRANCH, NESTED_VAULT].some((what) => id.endsWith(`/${what}`))
 }
@@ -84,12 +93,20 @@ function copiesAll({ state: { complete, damage } }: VaultRecord): boolean {
   return complete !== undefined && coversAllFiles(complete) && !damage?.hasLosses
 }
 
-/** The time of the oldest seal that no complete snapshot has. An idle cluster has an old snapshot, and nothing waits. */
+/**
+ * Returns the time of the oldest sealed change that is not in a complete snapshot, or undefined if
+ * there is none. The snapshot's own age would be misleading, because an idle cluster has an old
+ * snapshot but nothing to back up.
+ */
 function waitingSinceMs(view: Getter, { state }: VaultRecord): number | undefined {
   return state.complete ? blockAt(view, state.complete.height + 1)?.timeMs : state.addedAtMs
 }
 
-/** The current alerts about a vault. Their ids are like `vault/<name>/behind`. @param nowMs the cluster's time */
+/**
+ * Returns the current alerts for a vault. Their ids have the form `vault/<name>/behind`.
+ *
+ * @param nowMs the current cluster time
+ */
 export function vaultAlerts(view: Getter, vault: VaultRecord, nowMs: number): Alert[] {
   const { name, settings, state } = vault
   const { complete, newest, damage, checkedAtMs, branchWarning: warning } = state
@@ -178,7 +195,7 @@ export function vaultAlerts(view: Getter, vault: VaultRecord, nowMs: number): Al
     const hint = warning.hint.replaceAll('restore LOCATION', () => place.filter(Boolean).join(' '))
     add(LOST_BRANCH, warning.message, hint)
   }
-  // The alert ends as soon as the folder is excluded, without waiting for the next backup.
+  // The alert clears as soon as the folder is excluded, without waiting for the next backup.
   const nested = [...new Set(state.nestedVaults?.map(folderOfNestedVault))].filter((folder) =>
     canExclude(settings, folder),
   )
@@ -198,8 +215,8 @@ export function vaultAlerts(view: Getter, vault: VaultRecord, nowMs: number): Al
 }
 
 /**
- * Returns a sentence that says why a vault is not a good backup of all files, apart from its alerts and its exclusions.
- * Empty if there is no such reason.
+ * Returns a sentence that explains why a vault is not a good backup of all files, or an empty
+ * string if it is one. Alerts and excluded folders are not considered.
  */
 export function shortcomingOf(view: Getter, { name, settings, state }: VaultRecord): string {
   const reason =
@@ -212,7 +229,11 @@ export function shortcomingOf(view: Getter, { name, settings, state }: VaultReco
   return reason ? `The vault ${name} ${reason}.` : ''
 }
 
-/** @param nowMs the cluster's time */
+/**
+ * Assesses how well a vault serves as a backup of the drive.
+ *
+ * @param nowMs the current cluster time
+ */
 export function backupOf(view: Getter, vault: VaultRecord, nowMs: number): Backup {
   const { name, settings } = vault
   const isOverflow = settings.isOverflow === true
@@ -234,7 +255,11 @@ function minuteOf(timeMs: number): string {
   return `${new Date(timeMs).toISOString().slice(0, 16).replace('T', ' ')} UTC`
 }
 
-/** Registers the `dps_vault_*` gauges, with the label `vault`. @param state this node's replica, if it is open */
+/**
+ * Registers the `dps_vault_*` gauges, each with the label `vault`.
+ *
+ * @param state returns this node's replica of the state, or undefined if it is not open
+ */
 export function vaultMetrics(
   metrics: Metrics,
   state: () => Getter | undefined,
@@ -304,7 +329,10 @@ export function vaultMetrics(
   )
 }
 
-/** Explains that the node with the folder of a vault can't be asked. `what` continues a sentence about the vault. */
+/**
+ * Returns the text and hint for a vault whose folder is on a node that is offline or was removed.
+ * `what` completes a sentence that starts with the vault's name.
+ */
 export function absenceOfFolder(view: Getter, { name, writer }: VaultRecord) {
   const { name: node, state = 'removed' } = readNode(view, writer) ?? {}
   const move = `bring the folder to another node, and run there: dps-node vault set ${name} --location FOLDER`

@@ -1,4 +1,7 @@
-/** Counts what this member asks of the stores, and adds it to the totals of the cluster. Providers charge for it. */
+/**
+ * Counts this member's requests and bytes to vault stores, and adds them to the cluster's totals.
+ * They are tracked because providers charge for them.
+ */
 import { MINUTE_MS, PacedWorker, type Part, systemTime, WorkerPart } from '../../base/index.js'
 import {
   addTraffic,
@@ -10,15 +13,22 @@ import {
 } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
 
-/** The traffic of this time shares a command. A crash loses its count. */
+/**
+ * How long traffic is accumulated before it is saved in a single command. A crash loses the unsaved
+ * counts.
+ */
 const GATHER_MS = MINUTE_MS
-/** A node without a quorum must still stop. */
+/** Timeout for saving the counts at shutdown, so that a node without a quorum can still stop. */
 const STOP_MS = 1_000
 
+/**
+ * Accumulates store traffic in memory, and periodically adds it to each vault's record in the
+ * replicated state.
+ */
 export class TrafficMeter extends WorkerPart implements Part {
   readonly serviceId = 'vault-traffic'
   readonly #metadata: Pick<Metadata, 'execute'>
-  /** By the id of the vault. */
+  /** The traffic that has not been saved yet, keyed by vault id. */
   readonly #unsaved = new Map<string, StoreTraffic>()
   protected readonly worker: PacedWorker
 
@@ -31,18 +41,22 @@ export class TrafficMeter extends WorkerPart implements Part {
     })
   }
 
-  /** @param id of the vault */
+  /** Adds traffic to the unsaved counts of the vault with this id, and schedules a save. */
   count(id: string, traffic: Partial<StoreTraffic>): void {
     const unsaved = this.#unsaved.get(id)
     this.#unsaved.set(id, addTraffic(unsaved ?? NO_TRAFFIC, traffic))
     if (unsaved === undefined) this.worker.wakeWithin(GATHER_MS)
   }
 
-  /** Of all members, in the month of the cluster's time `nowMs`. That of the others may be a minute old. */
+  /**
+   * Returns a vault's traffic from all members in the month that contains the cluster time `nowMs`.
+   * The counts of other members may be up to a minute old.
+   */
   total(vault: VaultRecord, nowMs: number): StoreTraffic {
     return addTraffic(trafficOf(vault, nowMs), this.#unsaved.get(vault.id) ?? {})
   }
 
+  /** Stops the periodic saves, and makes a last attempt to save the remaining counts. */
   override async stop(): Promise<void> {
     await super.stop()
     if (this.#unsaved.size > 0) await this.#save(AbortSignal.timeout(STOP_MS)).catch(() => {})

@@ -1,26 +1,42 @@
-/** Decides which task works on a vault. Only one does at a time, and a long one pauses for the others. */
+/**
+ * Decides which task may work on a vault. Only one task has the turn at a time, and a long task
+ * pauses so that others can run.
+ */
 import { type AbortOptions, type MonotonicClock, raceSignal } from '../../base/index.js'
 import type { VaultTask } from '../tasks/report.js'
 
-/** While others wait, a task keeps the turn for this long. Each change costs some requests and small packs. */
+/**
+ * How long a task keeps its turn while other tasks are waiting. Each switch costs a few requests
+ * and small packs.
+ */
 const TURN_MS = 30_000
-/** The same, while a person or a write waits for one of them. */
+/** How long a task keeps its turn if the user or a blocked write is waiting for another task. */
 const SHORT_TURN_MS = 5_000
 
 export interface Contender {
   readonly task: VaultTask
   readonly isAsked: boolean
-  /** Writes may wait for it, so it is first in the queue. */
+  /**
+   * True if the task frees disk space. It goes to the front of the queue, because writes may be
+   * waiting for it.
+   */
   readonly makesRoom: boolean
-  /** Whether it relies on objects that no record protects yet. Until that ends, no prune gets the turn. */
+  /**
+   * True while the task relies on objects that no snapshot or catalog protects yet. A prune can't
+   * get the turn during that time.
+   */
   needsObjects: boolean
 }
 
+/**
+ * A cooperative scheduler that gives the tasks of one vault exclusive turns. It is first come,
+ * first served, except that a task that frees disk space goes first.
+ */
 export class Turns<T extends Contender> {
   readonly #clock: MonotonicClock
-  /** In the order of their arrival. */
+  /** The tasks that are waiting for a turn, in order of arrival. */
   readonly #waiting = new Map<T, () => void>()
-  /** Those that have had a turn, and have not left. */
+  /** The tasks that have had at least one turn and have not finished. */
   readonly #begun = new Set<T>()
   #holder: T | undefined
   #sinceMs = 0
@@ -29,24 +45,32 @@ export class Turns<T extends Contender> {
     this.#clock = clock
   }
 
+  /** The task that currently has the turn, if any. */
   get holder(): T | undefined {
     return this.#holder
   }
 
-  /** Gives up the turn if the contender has it, and resolves when it has the next one. Call {@link leave} in any case. */
+  /**
+   * Waits for the contender's next turn, first releasing the current one if it has it. The caller
+   * must eventually call {@link leave}, even after a failure.
+   */
   take(contender: T, { signal }: AbortOptions): Promise<void> {
     const granted = new Promise<void>((grant) => this.#waiting.set(contender, grant))
     this.#next(contender)
     return raceSignal(granted, signal)
   }
 
+  /** Removes a contender from the scheduler. If it had the turn, the next waiting task gets it. */
   leave(contender: T): void {
     this.#waiting.delete(contender)
     this.#begun.delete(contender)
     this.#next(contender)
   }
 
-  /** Whether the holder has had its time, and another one could work if it paused or ended. */
+  /**
+   * Checks whether the current task has used up its time, and another task could run if it paused
+   * or ended.
+   */
   isUp(how: 'pause' | 'end'): boolean {
     if (this.#waiting.size === 0) return false
     const ready = this.#ready(how === 'end' ? this.#holder : undefined)

@@ -1,6 +1,7 @@
 /**
- * The vaults of a cluster, on one member. It keeps their keys, runs a writer for those that the state assigns to this
- * node, and passes tasks on to the writers of the others. If a writer is away, the leader takes its place.
+ * Manages a cluster's vaults on one member. It fetches their keys, runs a writer for each vault
+ * that is assigned to this node, and forwards tasks for other vaults to their writers. If the
+ * writer of an S3 vault goes offline, the Raft leader takes over its role.
  */
 
 import {
@@ -45,13 +46,15 @@ export interface VaultsComponents extends VaultWriterComponents {
   repositories: Pick<Repositories, 'of' | 'loginOf' | 'keepOnly' | 'snapshotsOf'>
   reads: Pick<VaultReads, 'onFailure'>
   meter: Pick<TrafficMeter, 'total'>
-  /** The nodes as this one observes them. */
+  /** Returns the node records, with each node's state as this node observes it. */
   records(): readonly NodeRecord[]
-  /** Undefined without a network. */
+  /** The client for calling other members' writers. Undefined if the node has no network. */
   client: Pick<WriterClient, 'run' | 'activity' | 'snapshots'> | undefined
 }
 
-/** The fields are described in `protos/dps/api/v1/vaults.proto`. */
+/**
+ * The settings and status of a vault. The fields are described in `protos/dps/api/v1/vaults.proto`.
+ */
 export interface VaultInfo {
   summary: WatchedVault
   location: string
@@ -73,13 +76,17 @@ export interface VaultInfo {
 
 const LOOK_MS = 2_000
 
+/**
+ * The node's vault service. It keeps the local writers in line with the replicated state, and
+ * routes each request to the member that writes the vault.
+ */
 export class Vaults implements Part {
   readonly serviceId = 'vaults'
   readonly #components: VaultsComponents
   readonly #worker: PacedWorker
-  /** By the name of the vault. */
+  /** The writers that run on this node, keyed by vault name. */
   readonly #writers = new Map<string, VaultWriter>()
-  /** The ids of the vaults at the last look. */
+  /** The vault ids at the last poll, joined with commas. */
   #ids: string | undefined
 
   constructor(components: VaultsComponents) {
@@ -103,16 +110,19 @@ export class Vaults implements Part {
     )
   }
 
+  /** Starts watching the replicated state for vaults that this node must write. */
   async start(): Promise<void> {
     this.#worker.start()
   }
 
+  /** Aborts all running tasks, and waits for the writers to stop. */
   async stop(): Promise<void> {
     await this.#worker.stop()
     const reason = new DpsError('UNAVAILABLE', 'the node is stopping', { reason: 'NODE_STOPPING' })
     await Promise.all([...this.#writers.values()].map((writer) => writer.stop(reason)))
   }
 
+  /** Returns the settings, status, alerts and current activity of every vault. */
   async list(options: ReadOptions = {}): Promise<VaultInfo[]> {
     const { metadata, clock, meter, records } = this.#components
     const view = asObserved(await metadata.read(options), records())
@@ -142,9 +152,12 @@ export class Vaults implements Part {
   }
 
   /**
-   * Runs a task on the writer, after its current one.
+   * Runs a task on the vault's writer, and returns its report. The task waits for its turn if
+   * another one is running.
    *
-   * @throws NOT_FOUND, UNAVAILABLE if the vault or the node with its folder is away, and the other errors of its store
+   * @throws NOT_FOUND if the vault doesn't exist
+   * @throws UNAVAILABLE if the store is unreachable or the node with the vault's folder is offline
+   * @throws any other error from the store
    */
   async run(request: VaultTaskRequest, options: AbortOptions = {}): Promise<VaultReport> {
     const { metadata, client, isConnected, peerId } = this.#components
@@ -158,9 +171,10 @@ export class Vaults implements Part {
   }
 
   /**
-   * Like {@link run}, but never passes the task on to another member. Fails if this node is not the writer.
+   * Runs a task on this node. Unlike {@link run}, it never forwards the task, and fails if this
+   * node is not the vault's writer.
    *
-   * @throws INVALID_ARGUMENT for an unknown task
+   * @throws INVALID_ARGUMENT if the task is unknown
    */
   async runHere(request: VaultTaskRequest, options: AbortOptions): Promise<VaultReport> {
     if (!VAULT_TASKS.includes(request.task)) {
@@ -174,7 +188,13 @@ export class Vaults implements Part {
     return writer.run(request, options)
   }
 
-  /** @throws NOT_FOUND, UNAVAILABLE if the vault or the node with its folder is away, and the other errors of its store */
+  /**
+   * Lists the most recent snapshots of a vault, through its writer if that is connected.
+   *
+   * @throws NOT_FOUND if the vault doesn't exist
+   * @throws UNAVAILABLE if the store is unreachable or the node with the vault's folder is offline
+   * @throws any other error from the store
+   */
   async snapshots(name: string, options: AbortOptions = {}): Promise<SnapshotList> {
     const { metadata, repositories, client, isConnected, peerId } = this.#components
     const view = await metadata.read(options)
@@ -184,7 +204,10 @@ export class Vaults implements Part {
     return repositories.snapshotsOf(vault, options)
   }
 
-  /** Like {@link snapshots}, for another member. Fails if this node is not the writer. */
+  /**
+   * Serves a {@link snapshots} request from another member. Fails if this node is not the vault's
+   * writer.
+   */
   async snapshotsHere(name: string, options: AbortOptions): Promise<SnapshotList> {
     const { metadata, repositories, peerId } = this.#components
     const vault = vaultNamed(await metadata.read(options), name)
@@ -192,7 +215,10 @@ export class Vaults implements Part {
     return repositories.snapshotsOf(vault, options)
   }
 
-  /** The task that this node is running for a vault. Undefined if it is idle, or not the writer. */
+  /**
+   * Returns the task that this node is running for a vault, or undefined if it is idle or is not
+   * the writer.
+   */
   activityHere(name: string): VaultActivity | undefined {
     return this.#writers.get(name)?.activity
   }
@@ -209,11 +235,11 @@ export class Vaults implements Part {
     const vaults = listVaults(view)
     await this.#runWriters(vaults)
     const ids = vaults.map(({ id }) => id)
-    // At the start, the replica may not have applied its log yet.
+    // Skip the cleanup on the first poll, because the replica may not have applied its log yet.
     if (this.#ids !== undefined && ids.join() !== this.#ids) await repositories.keepOnly(ids)
     this.#ids = ids.join()
     await forEachConcurrently(1, vaults, async (vault) => {
-      // Fetched at once, because the member that has made a key may be lost at any time.
+      // Fetch the keys right away, because the member that created a key could be lost at any time.
       await repositories.loginOf(vault.settings, options)
       if (isLeading(metadata) && this.#needsWriter(view, vault))
         await this.#replaceWriter(vault, options)
@@ -243,7 +269,11 @@ export class Vaults implements Part {
       await metadata.execute({ type: 'claimVault', id, turn, writer: peerId }, { signal })
   }
 
-  /** A folder stays with its node. A new writer must index the packs, so only full disks justify haste. */
+  /**
+   * Checks whether a vault needs a new writer. A vault in a folder can't change its node. A new
+   * writer must first index all packs, so a writer that is only suspected to be offline is replaced
+   * only if the disks are filling up.
+   */
   #needsWriter(view: Getter, { settings, writer }: VaultRecord): boolean {
     const { state = 'removed' } = readNode(view, writer) ?? {}
     const isFilling = () => [...this.#components.pressure().values()].some(({ isHigh }) => isHigh)

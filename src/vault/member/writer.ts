@@ -1,4 +1,24 @@
-/** Runs the tasks of one vault on the member that is its writer: by the schedule, and when a person asks. */
+/**
+ * Runs the tasks of one vault on the member that is its writer, either on schedule or at the user's
+ * request.
+ *
+ * A polling loop asks `schedule.ts` which tasks are due, and starts a job for each. Jobs share the
+ * vault through `Turns`: only one works at a time, and a long one pauses for the others, because a
+ * first backup can take days while writes may be waiting for files to be offloaded.
+ *
+ * Every turn starts with a `claimVault` command, which increments the vault's fencing token. A
+ * writer that has been replaced can therefore no longer record anything. A paused job resumes only
+ * if all turns in between belonged to this writer and used the same repository, because otherwise
+ * it can't know what has changed.
+ *
+ * A failure is recorded in the replicated state, so that every member can raise the alert and a new
+ * writer retries the task. Retries use exponential backoff, which is kept only in memory. A task
+ * that succeeded but left some files unprocessed also backs off, until its input changes. No job is
+ * resumed after a crash: each task lists the store again and starts from what it finds.
+ *
+ * The scans for files to offload or recall read many records, so they are throttled to a small
+ * share of the node's time, unless the disks are filling up.
+ */
 
 import {
   type AbortOptions,
@@ -45,7 +65,10 @@ import { type Contender, Turns } from './turns.js'
 
 export interface VaultWriterComponents extends TurnComponents {
   repositories: Pick<Repositories, 'of'>
-  /** Returns the bytes that can be allocated before the container or service reaches its memory limit. */
+  /**
+   * Returns how many bytes can still be allocated before the container or service reaches its
+   * memory limit.
+   */
   freeMemoryBytes(): number
 }
 
@@ -53,30 +76,45 @@ interface Job extends TaskOptions, Contender {
   readonly task: VaultTask
   readonly isAsked: boolean
   ending: AbortController
-  /** Why it waits for the store. */
+  /** A message that explains why the job is waiting for the store. Empty if it is not waiting. */
   notice: string
-  /** The fencing token, while it has the turn. */
+  /** The job's fencing token. It is set only while the job has the turn. */
   token?: number | undefined
   turn?: VaultTurn
 }
 
 const LOOK_MS = 1_000
-/** While files are written. A small disk fills in a second. */
+/**
+ * How often disk pressure is checked while files are being written. A small disk can fill up within
+ * a second.
+ */
 const PRESSURE_MS = 200
 const RETRY_MS_MIN = 5_000
 const RETRY_MS_MAX = 15 * MINUTE_MS
-/** For the cooling of an overflow whose store is away. Writes fail until it has worked again. */
+/**
+ * Maximum retry delay for offloading to an overflow vault whose store is unreachable. It is short
+ * because writes fail until offloading works again.
+ */
 const AWAY_RETRY_MS_MAX = 10_000
-/** For a task that has left files undone. Each attempt reads much, and most such files stay lost. */
+/**
+ * Maximum retry delay for a task that left some files unprocessed. It is long because each attempt
+ * reads a lot, and most of those files stay lost.
+ */
 const UNDONE_MS_MAX = 6 * HOUR_MS
-/** The most of its time that a node spends reading the records of contents. */
+/** Maximum fraction of its time that a node spends scanning content records. */
 const SCAN_SHARE = 0.02
-/** The rest between two searches for lost contents doubles so often. */
+/** Maximum number of times that the delay between two scans for lost files is doubled. */
 const REPEATS_MAX = 6
 const MESSAGE_CHARS_MAX = 1000
-/** A task needs about half of this. The other half keeps the program's code in the page cache. */
+/**
+ * Free memory that is required to start a scheduled task. The task needs about half of it, and the
+ * other half keeps the program's code in the page cache.
+ */
 const TASK_MEMORY_BYTES = 100e6
-/** A scheduled task waits at most this long for memory, so that a container that is always full is still backed up. */
+/**
+ * Maximum time that a scheduled task waits for free memory, so that backups still run in a
+ * container that is always at its limit.
+ */
 const MEMORY_WAIT_MS_MAX = 15 * MINUTE_MS
 
 const TASKS: Record<VaultTask, (turn: VaultTurn, request: TaskOptions) => Promise<void>> = {
@@ -85,18 +123,25 @@ const TASKS: Record<VaultTask, (turn: VaultTurn, request: TaskOptions) => Promis
   cool,
   prune,
   check,
-  // An intruder must not end the locks by adding a key.
+  // Locks are renewed even after a take-over, so that an intruder can't make them expire by adding
+  // a key.
   lock: (turn) => turn.look({ onlyReads: true, isBrief: true }).then(() => renewLocks(turn)),
 }
 
+/**
+ * Schedules and runs the tasks of one vault, and records their failures in the replicated state.
+ */
 export class VaultWriter {
   readonly #components: VaultWriterComponents
   readonly #name: string
   readonly #worker: PacedWorker
   readonly #turns: Turns<Job>
-  /** The tasks that run or wait, with their outcomes. */
+  /** The running and waiting jobs, each with the promise of its report. */
   readonly #jobs = new Map<Job, Promise<VaultReport>>()
-  /** Monotonic times before which tasks are not repeated, unless `cause` changes. */
+  /**
+   * The retry backoff of each task. A task is not repeated before the monotonic time `untilMs`,
+   * unless its `cause` changes.
+   */
   readonly #pauses = new Map<
     VaultTask,
     { untilMs: number; forMs: number; cause: string | undefined }
@@ -105,12 +150,18 @@ export class VaultWriter {
   readonly #memoryWaits = new Map<VaultTask, number>()
   /** The fencing token of this writer's last turn. */
   #token = -1
-  /** Of a scheduled task, until the worker has reported it. */
+  /** The error of a failed scheduled task, kept until the worker loop rethrows it. */
   #failure: unknown
-  /** `isStuck`: the disks were filling, and nothing could move. */
+  /**
+   * The result of the last scan for files to offload or recall. `isStuck` means that the disks were
+   * filling up, but no file could be moved.
+   */
   #scan = { appliedIndex: -1, nextMs: 0, restUntilMs: 0, cool: 0, recall: 0, isStuck: false }
   #isOverflow = false
-  /** The last search for lost contents. `repeats` counts the searches that have had the same cause and result. */
+  /**
+   * The result of the last scan for lost files. `repeats` counts the consecutive scans with the
+   * same cause and result.
+   */
   #lost = { cause: '', appliedIndex: -1, count: 0, repeats: 0, restUntilMs: 0 }
   #purges = { height: -1, hash: '' }
   #settings = ''
@@ -129,10 +180,12 @@ export class VaultWriter {
     })
   }
 
+  /** Starts the loop that runs the scheduled tasks. */
   start(): void {
     this.#worker.start()
   }
 
+  /** Aborts all jobs with `reason`, and waits for them to finish. */
   async stop(reason: DpsError): Promise<void> {
     this.#isStopped = true
     for (const { ending } of this.#jobs.keys()) ending.abort(reason)
@@ -140,19 +193,25 @@ export class VaultWriter {
     await Promise.allSettled(this.#jobs.values())
   }
 
-  /** Of the task that has the turn. */
+  /** The progress of the task that currently has the turn, or undefined if the writer is idle. */
   get activity(): VaultActivity | undefined {
     if (this.#turns.holder === undefined) return undefined
     const { task, turn, notice } = this.#turns.holder
     return { task, doneBytes: turn?.doneBytes ?? 0, notice }
   }
 
+  /**
+   * Tells the scheduler that the replicated state has changed, so that tasks may have become due.
+   */
   noteChange(): void {
     this.#worker.noteChange()
     if (this.#isOverflow) this.#worker.wakeWithin(PRESSURE_MS)
   }
 
-  /** Ends a task whose turn is over. With new settings, tasks that have failed are tried again at once. */
+  /**
+   * Reacts to the latest vault record. It aborts the running task if its fencing token is stale,
+   * and clears the retry backoffs if the settings have changed.
+   */
   follow(vault: VaultRecord): void {
     const settings = JSON.stringify(vault.settings)
     if (settings !== this.#settings) this.#pauses.clear()
@@ -161,13 +220,19 @@ export class VaultWriter {
     if (vault.turn > token) ending?.abort(settingsChanged())
   }
 
-  /** A read has failed. The next task finds out why, and tells the cluster. */
+  /**
+   * Reports that a read from the vault failed. This schedules a task, which finds the cause and
+   * records it in the cluster.
+   */
   doubt(): void {
     this.#isDoubted ||= this.#turns.holder === undefined
     this.#worker.noteChange()
   }
 
-  /** Runs a task, in turns with the others. A backup seals the state first. */
+  /**
+   * Runs a task at the user's request, taking turns with other tasks. A backup seals the current
+   * state first.
+   */
   run(request: VaultTaskRequest, { signal }: AbortOptions): Promise<VaultReport> {
     return raceSignal(this.#begin({ ...request, isAsked: true }, false, { signal }), signal)
   }
@@ -196,7 +261,10 @@ export class VaultWriter {
     return LOOK_MS
   }
 
-  /** Whether to postpone a scheduled task, because other work such as a large sync has filled the container's memory. */
+  /**
+   * Checks whether a scheduled task should be postponed because other work, such as a large sync,
+   * has used up the container's memory.
+   */
   #waitsForMemory(task: VaultTask): boolean {
     const nowMs = this.#components.clock.monotonicMs()
     const sinceMs = this.#memoryWaits.get(task) ?? nowMs
@@ -209,7 +277,7 @@ export class VaultWriter {
     const { metadata, clock } = this.#components
     const view = await metadata.read({ stale: true })
     const height = lastHeight(view)
-    // Each purge is sealed.
+    // Every purge seals a new block, so the hash is recomputed only when the height changes.
     if (height !== this.#purges.height) this.#purges = { height, hash: await purgesOf(view) }
     const nowMs = clock.now()
     const tiering = { mustCool: this.#workOf('cool') > 0, mustRecall: this.#workOf('recall') > 0 }
@@ -225,7 +293,10 @@ export class VaultWriter {
     )
   }
 
-  /** Only after changes, when a content is due, and while the disks fill. */
+  /**
+   * Counts the files that must be offloaded or recalled. The scan runs only if the state has
+   * changed, a file has become due, or the disks are filling up.
+   */
   async #scanTiers(
     { appliedIndex }: View,
     vault: VaultRecord,
@@ -245,7 +316,10 @@ export class VaultWriter {
     this.#scan = { ...work, appliedIndex, restUntilMs: startMs + restMs, isStuck }
   }
 
-  /** Only while files can't be read, and more and more rarely while that finds nothing new. */
+  /**
+   * Counts the files that no member has. The scan runs only while some files are unreadable, and
+   * backs off while it finds nothing new.
+   */
   async #scanLost(view: View, options: AbortOptions): Promise<void> {
     const { clock, reportedLost } = this.#components
     const last = this.#lost
@@ -267,7 +341,7 @@ export class VaultWriter {
     this.#lost = { cause, appliedIndex, count, repeats, restUntilMs }
   }
 
-  /** The number of contents that wait for the task. */
+  /** Returns the number of files and segments that are waiting to be offloaded or recalled. */
   #workOf(task: 'cool' | 'recall'): number {
     return this.#scan[task] + (task === 'recall' ? this.#lost.count : 0)
   }
@@ -278,11 +352,15 @@ export class VaultWriter {
     return pause.cause === undefined || pause.cause === this.#causeOf(task, view)
   }
 
-  /** Changes when a task has other work than that which it has left undone. */
+  /**
+   * Returns a fingerprint of a task's pending work. It changes when the task has something to do
+   * other than the files that it couldn't process last time.
+   */
   #causeOf(task: VaultTask, view: View): string {
     const { settings, state } = vaultNamed(view, this.#name)
     const work = task === 'cool' || task === 'recall' ? this.#workOf(task) : lastHeight(view)
-    // One content that can't move must not keep others from making room.
+    // Include the disk pressure, so that one file that can't be moved doesn't prevent others from
+    // freeing space.
     const pressure =
       task === 'cool' && settings.isOverflow ? this.#components.pressure().values() : []
     const excess = [...pressure].map(({ excessBytes }) => Math.round(Math.log2(excessBytes)))
@@ -299,7 +377,7 @@ export class VaultWriter {
     const job: Job = { ...request, makesRoom, needsObjects: true, ending, notice: '' }
     const run = async () => {
       await this.#turns.take(job, ending)
-      // Another task may have done its work meanwhile.
+      // Another task may have done this job's work while it was waiting.
       return job.isAsked || (await this.#isDue(job.task)) ? this.#run(job, options) : emptyReport()
     }
     const done = run().finally(() => {
@@ -320,7 +398,8 @@ export class VaultWriter {
     try {
       const repository = await repositories.of(vault)
       const turn = new VaultTurn(this.#components, vault, repository, ending.signal, {
-        // The steps of a cooling overlap. A forced prune can't tell what a backup in between has mended.
+        // Offloading can't pause because its steps overlap. A forced prune can't pause because it
+        // wouldn't know what a backup in between has repaired.
         mayPause: task !== 'cool' && !job.force,
         isUp: (how, needsObjects) => {
           job.needsObjects = needsObjects
@@ -333,7 +412,8 @@ export class VaultWriter {
       this.#bePatient(job, turn, { isResumed: false })
       await TASKS[task](turn, job)
       await turn.checkNothingRefused()
-      // A prune that only asks or plans has repaired nothing.
+      // A prune that only asked for confirmation, or was a dry run, has not fixed any earlier
+      // failure.
       if (turn.report.confirmation === undefined && !job.dryRun)
         await this.#succeeded(task, turn, vault)
       return turn.report
@@ -352,7 +432,7 @@ export class VaultWriter {
         isUnreadable: !job.turn?.hasAnswered || isRefusal(error),
         refused: job.turn?.repository.refused ?? '',
       }
-      // Without a quorum it can't be recorded. The next attempt does that.
+      // Recording fails without a quorum. The next attempt then records the failure.
       await this.#record(job.turn?.vault ?? vault, failure, options).catch(() => {})
       throw error
     } finally {
@@ -370,7 +450,7 @@ export class VaultWriter {
     }
   }
 
-  /** The tasks that have begun, and go on. */
+  /** Returns the other jobs that have started and are still active. */
   #othersThan(job: Job): Job[] {
     return [...this.#jobs.keys()].filter(
       (other) => other !== job && other.turn !== undefined && !other.ending.signal.aborted,
@@ -396,7 +476,11 @@ export class VaultWriter {
     })
   }
 
-  /** The task goes on waiting for minutes. But writes that wait for room must learn now why none comes. */
+  /**
+   * Records a store outage in the vault's state, or clears it if `error` is undefined. The task
+   * keeps retrying for minutes, but writes that are waiting for free space need to know the reason
+   * right away.
+   */
   #noteOutage({ task, ending }: Job, turn: VaultTurn, error: DpsError | undefined): void {
     const message = error?.message.slice(0, MESSAGE_CHARS_MAX) ?? ''
     const hint = 'it goes on by itself when the store is back'
@@ -409,14 +493,18 @@ export class VaultWriter {
       .catch((cause) => ending.abort(cause))
   }
 
-  /** Resolves with the vault in the job's next turn. After a failure, the job is aborted. */
+  /**
+   * Pauses a job so that other tasks can run, and returns the vault record for its next turn. If
+   * this fails, the job is aborted.
+   */
   async #letOthersPass(job: Job, turn: VaultTurn): Promise<VaultRecord> {
     turn.repository.store.patience.end()
     job.token = undefined
     try {
       await this.#turns.take(job, job.ending)
       const vault = await this.#claim(job)
-      // The other tasks have then worked with another one, so this task can't learn what they need.
+      // If the repository was reopened, other tasks have used a different instance, so this task
+      // can't find out which objects they need.
       if ((await this.#components.repositories.of(vault)) !== turn.repository)
         throw new DpsError('ABORTED', 'the index of the vault was opened anew', {
           hint: 'try again',
@@ -438,7 +526,7 @@ export class VaultWriter {
     )
     if (writer !== peerId || this.#isStopped) throw notWriter(name)
     if (settings.isReadOnly && isWriting(job.task)) throw onlyReads(name)
-    // A paused task goes on only if all turns since were this writer's.
+    // A paused task may resume only if all turns in between belonged to this writer.
     if (turn !== this.#token)
       for (const each of this.#jobs.keys()) if (each.turn) each.ending.abort(settingsChanged())
     options.signal.throwIfAborted()
@@ -457,12 +545,16 @@ export class VaultWriter {
     return vaultInTurn(await metadata.read(options), { id, ...claimed })
   }
 
-  /** @param before the vault when the task began */
+  /**
+   * Clears a task's recorded failures after it has succeeded, and updates its retry backoff.
+   *
+   * @param before the vault record at the start of the task
+   */
   async #succeeded(task: VaultTask, turn: VaultTurn, before: VaultRecord): Promise<void> {
     const { vault, report, repository } = turn
     const failures = vault.state.failures.filter((each) => each.task !== task && !each.isUnreadable)
     if (failures.length < vault.state.failures.length) await turn.note({ failures })
-    // The vault is back, so the other tasks needn't wait.
+    // The vault is working again, so the other tasks can stop backing off.
     if (failures.length < Math.max(vault.state.failures.length, before.state.failures.length))
       this.#pauses.clear()
     if (task === 'cool') this.#scan.cool = report.problemCount
@@ -473,7 +565,7 @@ export class VaultWriter {
     }
     if (!vault.settings.isReadOnly && repository.index.note('verified') === undefined)
       this.#isDoubted = true
-    // The clock of the store may not agree that the locks are due.
+    // By the store's clock, the locks may not be due for renewal yet.
     const isEarly = task === 'lock' && renewalOf(vault) <= this.#components.clock.now()
     if (isEarly) this.#pause(task, RETRY_MS_MAX)
     else if (report.problemCount === 0) this.#pauses.delete(task)
@@ -486,7 +578,8 @@ export class VaultWriter {
     options: AbortOptions,
   ): Promise<void> {
     if (JSON.stringify(vault.state.failures[0]) === JSON.stringify(failure)) return
-    // A new turn, so that a command of the task that is still on its way can't come between this read and write.
+    // Claim a new turn first. This fences any of the task's commands that are still in flight,
+    // which could otherwise race with this read-modify-write.
     const { id, turn, state } = await this.#nextTurn(vault, options)
     const failures = [failure, ...state.failures.filter(({ task }) => task !== failure.task)]
     await this.#components.metadata.execute(
@@ -500,6 +593,7 @@ function settingsChanged(): DpsError {
   return new DpsError('ABORTED', 'the settings of the vault have changed', { hint: 'try again' })
 }
 
+/** Creates the error for a request to a node that is no longer the vault's writer. */
 export function notWriter(name: string): DpsError {
   return new DpsError('UNAVAILABLE', `this node no longer writes the vault '${name}'`, {
     hint: 'try again',

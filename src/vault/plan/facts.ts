@@ -1,27 +1,40 @@
 /**
- * The facts from which the planners decide what a vault deletes. A task reads them from the store and the replicated
- * state. They describe one moment: after a pause, the task reads them again. See docs/internals/vaults.md.
+ * The input from which the planners decide what to delete from a vault. A task reads these facts
+ * from the store and the replicated state. They describe a single moment, so the task reads them
+ * again after a pause. See docs/internals/vaults.md.
  *
- * "Refused" is not among their values. A task that the store has refused an object or a complete listing fails before it
- * has any facts (invariant V6), so everything that is called missing or corrupt here is known to be so.
+ * There is no value for "the store refused to respond". If the store refuses an object or a
+ * complete listing, the task fails before it has any facts (invariant V6). Anything that is
+ * described here as missing or corrupt is therefore known to be so.
  */
 import type { RetentionRule } from '../../metadata/index.js'
 
-/** What the vault contains, before any snapshot has been followed down to its chunks. */
+/** The snapshots and catalogs in a vault, as known before any snapshot has been traversed. */
 export interface Inventory {
-  /** The earlier of the cluster's confirmed time and the store's time, in milliseconds since the epoch. */
+  /**
+   * The earlier of the cluster's confirmed time and the store's time, in milliseconds since the
+   * epoch.
+   */
   readonly nowMs: number
   readonly retention: RetentionRule
   /** The snapshots that could be read, oldest first. */
   readonly snapshots: readonly SnapshotFact[]
-  /** The readable catalogs of other clusters, and of branches that this cluster has left. */
+  /**
+   * The readable catalogs that were written by other clusters, or by diverged branches of this
+   * cluster's history.
+   */
   readonly catalogs: readonly CatalogFact[]
   readonly unreadable: readonly UnreadableObject[]
-  /** Set if the store is missing snapshots that this cluster has made. It describes which ones. */
+  /**
+   * Set if the store is missing snapshots that this cluster created. The text describes which ones.
+   */
   readonly rollback?: string | undefined
   /**
-   * What earlier tasks have found. `unrepaired`: no backup has run since damage was found. `known-losses`: a backup
-   * has repaired what it could and has reported the rest, and a complete snapshot exists.
+   * The state of any corruption that earlier tasks found.
+   *
+   * - `unrepaired`: no backup has run since the corruption was found.
+   * - `known-losses`: a backup has repaired what it could and reported the rest, and a complete
+   *   snapshot exists.
    */
   readonly damage: 'none' | 'unrepaired' | 'known-losses'
   /** True if files have been purged from the drive since the last prune. */
@@ -29,61 +42,86 @@ export interface Inventory {
 }
 
 export interface SnapshotFact {
-  /** The name of its object. */
+  /** The name of the snapshot's object in the store. */
   readonly name: string
   /** The short id that users see. */
   readonly id: string
   readonly timeMs: number
-  /** True if no file was missing when it was made. */
+  /** True if no file was missing when the snapshot was taken. */
   readonly isComplete: boolean
-  /** False if it belongs to a branch of the history that this cluster has left, through a rollback or a rebuild. */
+  /**
+   * False if the snapshot belongs to a branch of the history that this cluster has left through a
+   * rollback or a rebuild.
+   */
   readonly isOwn: boolean
-  /** True for the last snapshot of a branch, and for its last complete one. */
+  /**
+   * True if this is the last snapshot, or the last complete snapshot, of its branch of the history.
+   */
   readonly isBranchEnd: boolean
-  /** True if the replicated state records it as the newest snapshot, or as the newest complete one. */
+  /**
+   * True if the replicated state records this as the newest snapshot or the newest complete
+   * snapshot.
+   */
   readonly isCurrent: boolean
 }
 
 export interface CatalogFact {
   readonly name: string
-  /** True if a later catalog replaces it, or if it holds no file and announces no deletion of an existing pack. */
+  /**
+   * True if a later catalog supersedes this one, or if it neither holds any file nor announces the
+   * deletion of an existing pack.
+   */
   readonly isObsolete: boolean
 }
 
-/** A snapshot or a catalog whose content is unknown, so that it may need any pack. */
+/** A snapshot or catalog that can't be read, and that may therefore depend on any pack. */
 export interface UnreadableObject {
   readonly name: string
   readonly kind: 'snapshot' | 'catalog'
   /**
-   * `corrupt`: it is missing, or its hash is wrong. `foreign-key`: it is intact, but only another cluster has its key.
-   * `unknown-format`: it is intact and this cluster has its key, so a newer program has probably written it.
+   * Why the object can't be read.
+   *
+   * - `corrupt`: it is missing, or its hash is wrong.
+   * - `foreign-key`: it is intact, but only another cluster has its key.
+   * - `unknown-format`: it is intact and this cluster has its key, so it was probably written by a
+   *   newer version.
    */
   readonly condition: 'corrupt' | 'foreign-key' | 'unknown-format'
 }
 
-/** The result of following snapshots, cold files and holds down to their chunks. */
+/**
+ * Describes which packs are in use. It is the result of traversing the snapshots, cold files and
+ * holds down to their chunks.
+ */
 export interface PackUsage {
-  /** The names of the snapshots and foreign catalogs that were followed. This cluster's cold files always are. */
+  /**
+   * The names of the snapshots and foreign catalogs that were traversed. This cluster's cold files
+   * are always traversed.
+   */
   readonly roots: ReadonlySet<string>
-  /** False if a page or a manifest could not be read. Then a pack may be needed although it has no needed blob. */
+  /**
+   * False if a page or manifest could not be read. In that case, a pack may be needed even if none
+   * of its blobs is marked as needed.
+   */
   readonly isExhaustive: boolean
-  /** The paths of the files that a followed root lists, but the vault can't restore. */
+  /** The paths of the files that a traversed root lists, but that the vault can't restore. */
   readonly lostPaths: readonly string[]
-  /** The names of the followed snapshots that are missing pages or history blocks. */
+  /** The names of the traversed snapshots that are missing pages or history blocks. */
   readonly brokenSnapshots: readonly string[]
   readonly holds: HoldFacts
   /**
-   * Every pack that existed when the prune began. This is a view on the index, because a large vault has 250,000 packs.
-   * It can be iterated repeatedly, but only until the task yields.
+   * Every pack that existed when the prune started. This is a lazy view of the index, because a
+   * large vault has 250,000 packs. It can be iterated repeatedly, but only until the task yields
+   * its turn.
    */
   readonly packs: Iterable<PackFact>
 }
 
-/** The cold files that foreign catalogs hold. */
+/** A summary of the cold files that the catalogs of other clusters protect from deletion. */
 export interface HoldFacts {
-  /** The number of them that this cluster doesn't have. */
+  /** The number of held files that this cluster doesn't have. */
   readonly files: number
-  /** True if this cluster has purged one of them. */
+  /** True if this cluster has purged any of the held files. */
   readonly hasPurged: boolean
   /** False if a hold list is missing or corrupt. */
   readonly isKnown: boolean
@@ -91,48 +129,72 @@ export interface HoldFacts {
 
 export interface PackFact {
   readonly name: string
-  /** Undefined if the pack's table can't be read, so that its blobs are unknown. */
+  /**
+   * The information from the pack's table. Undefined if the table can't be read, in which case the
+   * pack's blobs are unknown.
+   */
   readonly table: PackTableFact | undefined
-  /** The number of its blobs that a root needs. Where a blob has surplus copies, only verified ones count. */
+  /**
+   * The number of blobs in the pack that some root needs. If a blob has surplus copies, only
+   * verified copies count.
+   */
   readonly neededBlobs: number
-  /** The approximate stored size of those blobs. */
+  /** The approximate stored size of the needed blobs, in bytes. */
   readonly neededBytes: number
-  /** False if it is corrupt, or if a delayed request may still delete it. */
+  /** False if the pack is corrupt, or if a delayed request may still delete it. */
   readonly isReliable: boolean
-  /** True if it may contain a needed blob of which no copy could be read, because its table lists one or is unreadable. */
+  /**
+   * True if the pack may contain a needed blob that has no readable copy. Either its table lists
+   * such a blob, or its table is unreadable.
+   */
   readonly isDoubtful: boolean
-  /** True if it contains a cold file that a remaining foreign catalog holds, and it is reliable. */
+  /**
+   * True if the pack is reliable and contains part of a cold file that a remaining foreign catalog
+   * holds.
+   */
   readonly isHeld: boolean
-  /** True if it is newer than the newest snapshot while a backup is outstanding, which may then reuse it. */
+  /**
+   * True if the pack was uploaded after the newest snapshot and a backup is still pending, which
+   * may reuse it.
+   */
   readonly isOfUnfinishedBackup: boolean
 }
 
 export interface PackTableFact {
   readonly kind: 'data' | 'tree'
-  /** Increases in the order in which this node has indexed the packs. */
+  /** A sequence number that increases in the order in which this node indexed the packs. */
   readonly number: number
   readonly blobs: number
-  /** The size of the pack, including its padding. */
+  /** The size of the pack in bytes, including its padding. */
   readonly sizeBytes: number
-  /** A lower bound for the size without padding. */
+  /** A lower bound for the size of the pack without its padding, in bytes. */
   readonly payloadBytes: number
 }
 
-/** Files that neither the drive nor a remaining snapshot has, and that only certain snapshots or catalogs keep. */
+/**
+ * Files that exist only in certain snapshots or catalogs, and in neither the drive nor any
+ * remaining snapshot.
+ */
 export interface OrphanedFiles {
   readonly count: number
   /** The first hundred paths, sorted. */
   readonly paths: readonly string[]
-  /** The number of cold files and segments that only a catalog holds. No snapshot has their paths. */
+  /**
+   * The number of cold files and segments that only a catalog holds. Their paths are unknown,
+   * because no snapshot lists them.
+   */
   readonly nameless: number
-  /** A hash over all of them, including those that are not listed. */
+  /** A hash over all of the orphaned files, including those that are not in `paths`. */
   readonly digest: string
-  /** True if lost pages may hide additional files. */
+  /** True if pages are lost, so that there may be additional files that could not be found. */
   readonly hidesFiles: boolean
 }
 
 export interface PruneFacts extends Inventory {
   readonly usage: PackUsage
-  /** The files that would be lost with the snapshots and catalogs that the user gives up. */
+  /**
+   * The files that would be lost by dropping the snapshots and catalogs that the user has chosen to
+   * give up.
+   */
   readonly orphans: OrphanedFiles
 }

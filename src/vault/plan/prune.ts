@@ -1,12 +1,15 @@
 /**
- * Decides what a prune deletes. Pure: it uses no I/O, clock or randomness. docs/internals/vaults.md has the design and
- * the invariants V1 to V7.
+ * Decides what a prune deletes. The functions are pure: they use no I/O, clock or randomness.
+ * docs/internals/vaults.md describes the design and the invariants V1 to V7.
  *
- * The **roots** of a vault are its snapshots, the cluster's cold files, and the cold files that foreign catalogs hold.
- * A plan first chooses the roots that go. A pack may then be deleted if, and only if:
+ * The **roots** of a vault are its snapshots, the cluster's cold files, and the cold files that
+ * foreign catalogs hold. A plan first chooses which roots to drop. A pack may then be deleted if
+ * and only if:
  *
- * 1. no remaining root needs any of its blobs, or the needed ones are copied into new packs first (V2); and
- * 2. all remaining roots could be followed completely, or the user has confirmed what is lost otherwise (V6).
+ * 1. no remaining root needs any of its blobs, or the needed blobs are first copied into new packs
+ *    (V2); and
+ * 2. all remaining roots could be traversed completely, or the user has confirmed the resulting
+ *    losses (V6).
  */
 import { assert } from '../../base/index.js'
 import { type RetentionRule, releasedBlocks } from '../../metadata/index.js'
@@ -21,36 +24,41 @@ import type {
   UnreadableObject,
 } from './facts.js'
 
-/** Each backup leaves small packs. They are merged when there are more than this, because a restore reads the table of each. */
+/**
+ * Number of small packs above which a prune merges them. Every backup leaves a few small packs, and
+ * a restore has to read the table of each one.
+ */
 const SMALL_PACKS_MAX = 100
-/** An eighth of a full pack. */
+/** Size below which a pack counts as small. It is one eighth of a full pack. */
 const SMALL_PACK_BYTES = 2 * 2 ** 20
-/** Offloading merges tree packs when this many have about the same size. */
+/** Number of tree packs of similar size at which the offloading task merges them. */
 const MERGED_TREE_PACKS = 192
-/** The maximum total size and number of the packs in one such merge. */
+/** Limits on the total size and the number of the tree packs that are merged at once. */
 const MERGED_BYTES_MAX = 64 * 2 ** 20
 const MERGED_PACKS_MAX = 500
 
 /** The options of a prune. */
 export interface PruneRules {
-  /** Gives up what is damaged. */
+  /** Allows the prune to discard corrupt data. */
   readonly force?: boolean
-  /** Gives up what only a former cluster or a diverged branch needs. */
+  /** Allows the prune to discard data that only a previous cluster or a diverged branch needs. */
   readonly abandoned?: boolean
-  /** Repacks every pack that has unneeded blobs. */
+  /** Repacks every pack that contains any unneeded blob. */
   readonly all?: boolean
-  /** False if the schedule has started the prune. */
+  /** True if the user started the prune, and false if it was scheduled. */
   readonly isAsked: boolean
 }
 
 /**
- * Drops a snapshot or a catalog.
+ * A plan step that drops a snapshot or a catalog, for one of these reasons:
  *
- * - `expired`: the retention no longer keeps the snapshot, and a later one continues its history
+ * - `expired`: the retention rule no longer keeps the snapshot, and a later snapshot continues its
+ *   history
  * - `obsolete`: the catalog no longer protects anything
- * - `abandoned`: it belongs to a former cluster or a diverged branch, which the user gives up
- * - `unreplaced`: the user gives up the snapshot, although it may have files that later ones don't
- * - `corrupt`, `foreign-key`: it can't be read, and the user gives it up
+ * - `abandoned`: it belongs to a previous cluster or a diverged branch, which the user is giving up
+ * - `unreplaced`: the user is giving up the snapshot, even though it may contain files that later
+ *   ones don't
+ * - `corrupt`, `foreign-key`: it can't be read, and the user is giving it up
  */
 export interface DropStep {
   readonly kind: 'snapshot' | 'catalog'
@@ -58,18 +66,23 @@ export interface DropStep {
   readonly reason: 'expired' | 'obsolete' | 'abandoned' | 'unreplaced' | 'corrupt' | 'foreign-key'
 }
 
-/** Deletes a pack of which no root needs a readable blob. With `corrupt`, the user gives up its unreadable ones. */
+/**
+ * A plan step that deletes a pack with no readable blob that any root needs. The reason `corrupt`
+ * means that the user is giving up its unreadable blobs.
+ */
 export interface DeleteStep {
   readonly name: string
   readonly reason: 'unused' | 'corrupt'
 }
 
 /**
- * Copies the needed blobs of a pack into new packs, and then deletes it.
+ * A plan step that copies the needed blobs of a pack into new packs and then deletes it, for one of
+ * these reasons:
  *
- * - `wasteful`: less than half of it is needed
- * - `partly-unused`: some of it is not needed, and the user or a purge requires that none of that stays
- * - `unreliable`: it is corrupt, or a delayed request may still delete it
+ * - `wasteful`: less than half of the pack is needed
+ * - `partly-unused`: part of the pack is not needed, and the user or a purge requires that no
+ *   unneeded data remains
+ * - `unreliable`: the pack is corrupt, or a delayed request may still delete it
  * - `small`: the vault has too many small packs
  */
 export interface RepackStep {
@@ -77,7 +90,10 @@ export interface RepackStep {
   readonly reason: 'wasteful' | 'partly-unused' | 'unreliable' | 'small'
 }
 
-/** Something that a plan gives up. It is carried out only after the user has confirmed exactly its list of these. */
+/**
+ * Something that would be lost by carrying out a plan. A plan runs only after the user has
+ * confirmed its exact list of losses.
+ */
 export type Loss =
   | { readonly kind: 'rollback'; readonly description: string }
   | { readonly kind: 'object'; readonly object: UnreadableObject }
@@ -87,18 +103,21 @@ export type Loss =
   | { readonly kind: 'file' | 'pack'; readonly name: string }
   | { readonly kind: 'orphans'; readonly files: OrphanedFiles }
 
-/** Why nothing may be deleted. */
+/** A reason why a prune must not delete anything. */
 export interface Obstacle {
   readonly loss: Loss
-  /** The option with which the user could accept the loss. Undefined if there is none. */
+  /** The option with which the user can accept the loss, or undefined if no option allows it. */
   readonly option: 'force' | 'abandoned' | undefined
 }
 
 export interface PackPlan {
   readonly deletions: readonly DeleteStep[]
-  /** In the order in which the packs were written, which keeps the chunks of a file together. */
+  /**
+   * The packs to repack, in the order in which they were written, so that the chunks of a file stay
+   * together.
+   */
   readonly repacks: readonly RepackStep[]
-  /** The number of packs that stay only because they may contain what is missing. */
+  /** The number of packs that are kept only because they may contain missing data. */
   readonly sparedPacks: number
 }
 
@@ -108,9 +127,9 @@ export interface PrunePlan extends PackPlan {
 }
 
 /**
- * Plans a prune, or returns the obstacle that forbids one.
+ * Plans a prune, or returns the obstacle that prevents it.
  *
- * @throws AssertionError if a root would remain that the facts have not followed
+ * @throws AssertionError if the plan would keep a root that was not traversed
  */
 export function planPrune(facts: PruneFacts, rules: PruneRules): PrunePlan | Obstacle {
   const { usage } = facts
@@ -126,7 +145,10 @@ export function planPrune(facts: PruneFacts, rules: PruneRules): PrunePlan | Obs
   return { drops, losses, ...planPacks(facts, rules) }
 }
 
-/** Returns the obstacle that is certain before any survey, if there is one. */
+/**
+ * Returns an obstacle that can be identified without surveying the vault, or undefined if there is
+ * none.
+ */
 export function earlyObstacle(
   inventory: Pick<Inventory, 'rollback' | 'unreadable'>,
   rules: PruneRules,
@@ -138,7 +160,7 @@ function obstacleAmong(doubts: readonly Obstacle[], rules: PruneRules): Obstacle
   return doubts.find(({ option }) => option === undefined || !rules[option])
 }
 
-/** Lists everything that hides which packs are needed (V6). */
+/** Lists every problem that makes it uncertain which packs are needed (V6). */
 function doubtsAbout(
   { rollback, unreadable }: Pick<Inventory, 'rollback' | 'unreadable'>,
   usage?: PackUsage,
@@ -159,9 +181,11 @@ function doubtsAbout(
 }
 
 /**
- * Chooses the snapshots and catalogs that go (V3). The survey calls it too, to learn which roots it must follow.
+ * Chooses the snapshots and catalogs to drop (V3). The survey also calls this, to find out which
+ * roots it must traverse.
  *
- * @param hasLosses whether the vault can't restore all of the remaining roots. With true, no additional root is dropped
+ * @param hasLosses true if the vault can't fully restore the remaining roots. Passing true never
+ *   causes more roots to be dropped.
  */
 export function planDrops(inventory: Inventory, rules: PruneRules, hasLosses: boolean): DropStep[] {
   const drops = snapshotDrops(inventory, rules, hasLosses)
@@ -179,17 +203,20 @@ function snapshotDrops(
   { force, abandoned }: PruneRules,
   hasLosses: boolean,
 ): DropStep[] {
-  // Until a backup has repaired the damage, any older snapshot may be the last one that has a file.
+  // Until a backup has repaired the corruption, any older snapshot may hold the last copy of a
+  // file.
   const isUnsafe = damage === 'unrepaired' || (hasLosses && damage !== 'known-losses')
   if (isUnsafe && !force) return []
   const timesMs = snapshots.map(({ timeMs }) => timeMs)
   const expired = new Set(expiredSnapshots(timesMs, nowMs, retention))
-  // After a take-over, the replicated state knows no complete snapshot.
+  // After a take-over, the replicated state doesn't record a complete snapshot, so look for it in
+  // the list.
   const lastComplete = snapshots.findLast(({ isComplete }) => isComplete)
   return snapshots.flatMap((snapshot, at): DropStep[] => {
     const { name, isOwn, isBranchEnd, isCurrent } = snapshot
     if (isCurrent || snapshot === lastComplete) return []
-    // A diverged branch goes at any age. Otherwise the user could not get rid of the alert about it.
+    // A diverged branch is dropped regardless of its age. Otherwise the user couldn't clear the
+    // alert about it.
     const isDue = (abandoned && !isOwn) || (expired.has(at) && !isBranchEnd)
     if (!isDue) return []
     const ordinary = expired.has(at) ? 'expired' : 'abandoned'
@@ -198,9 +225,10 @@ function snapshotDrops(
 }
 
 /**
- * Returns the positions of the snapshots that the rule no longer keeps. It is the retention rule of the history, except
- * that a snapshot ages only from the time of the next one. Otherwise ransomware that strikes after a quiet month would
- * make the last good snapshot expire at once.
+ * Returns the indexes of the snapshots that have expired under the retention rule. It is the same
+ * rule as for the version history, except that a snapshot only starts to age when the next one is
+ * taken. Otherwise, ransomware that strikes after a quiet month would make the last good snapshot
+ * expire immediately.
  *
  * @param timesMs the times of the snapshots, oldest first
  */
@@ -220,7 +248,10 @@ export function expiredSnapshots(
   })
 }
 
-/** Lists what the user loses through the options, in addition to the accepted doubts. */
+/**
+ * Yields the losses that result from the user's options, other than those that `doubtsAbout`
+ * reports.
+ */
 function* lossesOf(
   { snapshots, usage, orphans }: PruneFacts,
   drops: readonly DropStep[],
@@ -251,9 +282,10 @@ function* damageIn(usage: PackUsage, snapshots: readonly SnapshotFact[]): Genera
 }
 
 /**
- * Decides about each pack (V2). A prune calls it again if other tasks have come to need more blobs since it was planned.
+ * Decides whether to keep, delete or repack each pack (V2). A prune calls this again if other tasks
+ * may have started to need more blobs since it was planned.
  *
- * @throws AssertionError if the survey has gaps that the rules don't accept
+ * @throws AssertionError if the survey is incomplete and the rules don't allow that
  */
 export function planPacks(
   { usage, isPurging }: Pick<PruneFacts, 'usage' | 'isPurging'>,
@@ -266,11 +298,12 @@ export function planPacks(
   let smallPacks = 0
   for (const pack of usage.packs) {
     const { name, table, neededBlobs, isDoubtful } = pack
-    // The packs of an interrupted backup may be the work of weeks.
+    // Keep the packs of an interrupted backup, because they may have taken weeks to upload.
     if (pack.isOfUnfinishedBackup && !isAsked && !isPurging) continue
-    // The store may have sent wrong bytes only this once.
+    // The corruption may have been a transient read error.
     if (isDoubtful && !force) sparedPacks++
-    // The other cluster doesn't have the key of new packs. Only a purge matters more, and it then needs a take-over.
+    // The other cluster doesn't have the key for new packs, so its packs are kept. Only a purge
+    // overrides this, and that cluster then needs a take-over.
     else if (pack.isHeld && !isPurging) continue
     else if (neededBlobs === 0) deletions.push({ name, reason: isDoubtful ? 'corrupt' : 'unused' })
     else if (table !== undefined) {
@@ -289,7 +322,11 @@ export function planPacks(
   }
 }
 
-/** @param isThorough true if no unneeded blob may stay */
+/**
+ * Returns the reason to repack a pack, or undefined if it can stay as it is.
+ *
+ * @param isThorough true if no unneeded blob may remain
+ */
 function repackReason(
   { neededBlobs, neededBytes, isReliable }: PackFact,
   table: PackTableFact,
@@ -308,16 +345,17 @@ function isSmall({ sizeBytes }: PackTableFact): boolean {
 }
 
 /**
- * Chooses small tree packs for offloading to merge, because each catalog lists all tree packs. The merge keeps every
- * blob, so it needs no survey.
+ * Chooses small tree packs for the offloading task to merge. Their number must stay low, because
+ * every catalog lists all tree packs. The merge keeps every blob, so it needs no survey.
  *
- * @param packs the reliable tree packs that have this cluster's current key, and so can't be needed by a former cluster
+ * @param packs the reliable tree packs that are encrypted with this cluster's current key, which no
+ *   previous cluster can depend on
  */
 export function planMerge(packs: readonly { name: string; table: PackTableFact }[]): RepackStep[] {
   const small = packs
     .filter(({ table }) => isSmall(table))
     .sort((a, b) => a.table.number - b.table.number)
-  // Merged packs wait for others of their size, so that a blob is copied only a few times.
+  // Only packs of similar size are merged, so that each blob is copied only a few times.
   const similar = [
     small.filter(({ table }) => table.payloadBytes > 0),
     small.filter(({ table }) => table.payloadBytes === 0),

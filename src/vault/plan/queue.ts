@@ -1,57 +1,68 @@
 /**
- * Decides about the queue of retired objects. Pure.
+ * Pure functions that decide what to do with the queue of retired objects, which are waiting to be
+ * deleted.
  *
- * A pack or snapshot is retired because other objects take its place, and it may then wait for weeks under Object Lock.
- * If the store loses those others meanwhile, or is replaced by an older copy, the retired object is needed again. So the
- * reason for its retirement has to be established again before it is deleted (invariants V2 and V6).
+ * A pack or snapshot is retired because other objects replace it, and under Object Lock it may then
+ * wait for weeks. If the store loses the replacements during that time, or is rolled back to an
+ * older copy, the retired object is needed again. So the reason for retiring it must be verified
+ * again before it is deleted (invariants V2 and V6).
  */
 
 export interface QueueFacts {
-  /** The oldest batch of the queue. Empty if the queue is. */
+  /** The oldest batch in the queue. It is empty if the queue is empty. */
   readonly batch: readonly QueuedObject[]
   /**
-   * Whether the vault is whole without the queue. `unknown`: another member has filled the queue, or a loss was noticed
-   * since this node last checked. `own-loss`: this cluster is missing something. `held-loss`: only the cold files of
-   * other clusters or vaults are.
+   * Whether the vault is complete without the queued objects.
+   *
+   * - `unknown`: another member filled the queue, or a loss was detected since this node last
+   *   checked.
+   * - `own-loss`: data that this cluster needs is missing.
+   * - `held-loss`: only cold files of other clusters or other vaults are missing.
    */
   readonly review: 'whole' | 'unknown' | 'own-loss' | 'held-loss'
-  /** False if the task has listed only some packs, so that it may have overlooked the loss of one. */
+  /** False if the task listed only some of the packs, and so may have missed the loss of one. */
   readonly hasListedAllPacks: boolean
-  /** True if Object Lock has already refused one of the task's deletions. */
+  /** True if Object Lock has already blocked one of this task's deletions. */
   readonly isLocked: boolean
 }
 
 export interface QueuedObject {
   readonly name: string
   readonly kind: 'pack' | 'snapshot' | 'catalog'
-  /** False if the running task has retired it, and so has only just read its replacements. */
+  /** False if the running task retired the object itself, and so has just read its replacements. */
   readonly hasWaited: boolean
-  /** False if the store no longer lists it. */
+  /** False if the store no longer lists the object. */
   readonly isStored: boolean
 }
 
-/** Objects that are deleted together. */
+/** A group of objects that are deleted together. */
 export interface QueueStep {
   readonly names: readonly string[]
-  /** If true, they are packs, and another copy of each of their blobs must be read first. A failed read is a loss, which stops the deletion. */
+  /**
+   * If true, the objects are packs, and another copy of each of their blobs must be read before
+   * they are deleted. A failed read counts as a loss and stops the deletion.
+   */
   readonly needsProof: boolean
 }
 
 export type QueuePlan =
   | { readonly action: 'wait'; readonly reason: 'empty' | 'locked' | 'packs-not-listed' }
-  /** Surveys the vault without the queue, and then plans again. */
+  /** Survey the vault without the queued objects, and then plan again. */
   | { readonly action: 'survey' }
-  /** Takes all packs and snapshots out of the queue, so that the next prune decides about them again. */
+  /** Remove all packs and snapshots from the queue, so that the next prune reconsiders them. */
   | { readonly action: 'reinstate' }
   | { readonly action: 'delete'; readonly steps: readonly QueueStep[] }
 
-/** Plans the next action for the oldest batch. Batches go in order, so a snapshot never outlasts its packs (V7). */
+/**
+ * Plans the next action for the oldest batch of retired objects. Batches are deleted in order, so a
+ * snapshot never outlives its packs (V7).
+ */
 export function planQueue({ batch, review, hasListedAllPacks, isLocked }: QueueFacts): QueuePlan {
   if (batch.length === 0) return { action: 'wait', reason: 'empty' }
   if (review === 'unknown') return { action: 'survey' }
   if (review !== 'whole') return { action: 'reinstate' }
   if (isLocked) return { action: 'wait', reason: 'locked' }
-  // A catalog contains no data: it only lists what other objects have.
+  // A catalog contains no data. It only refers to other objects.
   const waited = batch.filter(({ kind, hasWaited }) => hasWaited && kind !== 'catalog')
   if (waited.length > 0 && !hasListedAllPacks) return { action: 'wait', reason: 'packs-not-listed' }
   const packs = waited.filter(({ kind, isStored }) => kind === 'pack' && isStored)
@@ -60,7 +71,8 @@ export function planQueue({ batch, review, hasListedAllPacks, isLocked }: QueueF
     needsProof,
   })
   const steps = [
-    // While a lock lasts, the first pack ends the attempt, so little is read in vain.
+    // The first pack is a step of its own. If it is still locked, the attempt stops there, and
+    // little has been read unnecessarily.
     step(packs.slice(0, 1), true),
     step(packs.slice(1), true),
     step(

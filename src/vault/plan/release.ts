@@ -1,35 +1,49 @@
-/** Decides whether the cluster may give up its own copies of a file, so that the vault has the only one. Pure. */
+/**
+ * A pure function that decides whether the cluster may release its own copies of a file, which
+ * leaves the only copy in the vault.
+ */
 import type { FileId } from '../../metadata/index.js'
 
 export interface ReleaseFacts {
-  /** A file or a segment whose policy allows it to be cold in this vault. */
+  /** The file or segment to release. Its policy must allow cold storage in this vault. */
   readonly fileId: FileId
   /**
-   * What is known about the vault's copy. `read-back`: the store has just sent every byte, from reliable packs.
-   * `listed`: the tables of the packs list every blob. `incomplete`: neither is true.
+   * What is known about the vault's copy.
+   *
+   * - `read-back`: every byte has just been downloaded from reliable packs.
+   * - `listed`: the pack tables list every blob.
+   * - `incomplete`: neither of the above.
    */
   readonly vaultCopy: 'read-back' | 'listed' | 'incomplete'
-  /** False if no member is a holder of the file, as after a rebuild. */
+  /** False if no member stores the file, for example after a rebuild. */
   readonly hasHolders: boolean
-  /** True if it was chosen because the disks are filling up, and not because of its age. */
+  /**
+   * True if the file was chosen because the disks are filling up, rather than because of its age.
+   */
   readonly isForRoom: boolean
 }
 
 /**
- * Makes a file cold.
+ * A plan step that makes a file cold, for one of these reasons:
  *
- * - `unused`: it has not been read for as long as its policy says
- * - `disks-full`: the vault is the overflow, and the file is among those that were used least recently
- * - `no-holders`: the cluster has no copy, so no bytes are given up
+ * - `unused`: the file has not been read for the time that its policy specifies
+ * - `disks-full`: the vault is the overflow, and the file is among the least recently used
+ * - `no-holders`: the cluster has no copy of the file, so nothing is released
  */
 export interface ReleaseStep {
   readonly fileId: FileId
   readonly reason: 'unused' | 'disks-full' | 'no-holders'
-  /** The segments that were not read back because they were cold. The step is valid only while they stay so. */
+  /**
+   * The segments that were not read back because they were already cold. The step is valid only as
+   * long as they stay cold.
+   */
   readonly skippedSegments?: readonly FileId[]
 }
 
-/** Returns the step for one file, or undefined if it must stay as it is (invariant V4). */
+/**
+ * Returns the step that makes a file cold, or undefined if the cluster must keep its copies
+ * (invariant V4).
+ */
 export function planRelease(facts: ReleaseFacts): ReleaseStep | undefined {
   const { fileId, vaultCopy, hasHolders, isForRoom } = facts
   if (vaultCopy === 'read-back') return { fileId, reason: isForRoom ? 'disks-full' : 'unused' }

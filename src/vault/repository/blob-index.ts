@@ -1,18 +1,19 @@
 /**
- * Says which packs a vault has, and in which of them a blob is. It is a cache of the listing and of the tables, on the
- * disk, because 4 TB have 250,000 packs and 16 million blobs. Whatever is lost is read from the vault again.
+ * A local index of a vault's packs, and of the location of each blob in them. It caches the store's
+ * listing and the pack tables. It is kept on disk, because a 4 TB vault has 250,000 packs and 16
+ * million blobs. If it is lost, it is rebuilt from the vault.
  *
  * | key | value |
  * |---|---|
- * | `b` digest | for each copy: u32 number of the pack, and the fields of `BlobPosition` as u32 |
+ * | `b` digest | for each copy: the pack number and the fields of `BlobPosition`, each as u32 |
  * | `c` | `Counters` as JSON |
- * | `k` name | the number of the pack, as text |
+ * | `k` name | the pack number, as text |
  * | `m` number | `IndexedPack` as JSON |
  * | `n` name | one of the `IndexNotes`, as JSON |
  * | `o` name | the versions of the pack in the store, as JSON |
  * | `p` digest | a page of a state that is being read |
  * | `s` | see `Scratch` |
- * | `t` name | nothing. The pack is a tree pack |
+ * | `t` name | empty; marks the pack as a tree pack |
  */
 import { LRUCache } from 'lru-cache'
 import { type DpsError, SerialQueue, yieldEvery } from '../../base/index.js'
@@ -25,11 +26,17 @@ import { CheckedDb, type DbChange, TURN_LOOKUPS } from './checked-db.js'
 import { Scratch } from './scratch.js'
 
 export interface IndexedPack extends ObjectEnvelope {
-  /** Never reused, so the rows of a removed pack need not be deleted at once. */
+  /**
+   * The pack's number in the index. Numbers are never reused, so the rows of a removed pack can be
+   * deleted later.
+   */
   number: number
   kind: PackKind
   blobs: number
-  /** Set if the end of the pack was damaged. Each full listing then reads its table again, and so finds it damaged. */
+  /**
+   * Set if the end of the pack is corrupt. Every full listing then reads its table again, and so
+   * detects the corruption again.
+   */
   isSalvaged?: boolean
 }
 
@@ -39,25 +46,44 @@ export interface BlobCopy extends BlobPosition {
 
 interface Counters {
   nextNumber: number
-  /** The packs whose tables are in the index. */
+  /** The number of packs whose tables are in the index. */
   packs: number
-  /** All versions of all packs, also of retired and unreadable ones. */
+  /**
+   * The total size in bytes of all versions of all packs, including retired and unreadable ones.
+   */
   storedBytes: number
 }
 
-/** What this node remembers about the vault from one task to the next. */
+/** The facts about a vault that this node keeps from one task to the next. */
 export interface IndexNotes {
-  /** The name of a snapshot that this node has compared with the packs. Absent if a pack has vanished since. */
+  /**
+   * The name of the last snapshot that this node verified against the packs. It is cleared when a
+   * pack is lost.
+   */
   verified: string
-  /** Nothing needs the retired objects up to `last`, although these packs are damaged. Absent after a loss. */
+  /**
+   * Records that no retired object up to `last` is needed, even though the packs in `damaged` are
+   * corrupt. It is cleared when a loss is detected.
+   */
   reviewed: { last: string; damaged: string[] }
-  /** Set once all packs at this location are known. `shard` is the folder of packs that was listed last. */
+  /**
+   * Set once all packs at `location` have been listed. `shard` is the pack subfolder that was
+   * listed most recently.
+   */
   listing: { location: string; shard: number }
-  /** The cluster's time of the last prune that has surveyed the vault, and the number of tree packs after it. */
+  /**
+   * The cluster time of the last prune that surveyed the vault, and the number of tree packs after
+   * it.
+   */
   surveyed: { atMs: number; treePacks: number }
-  /** The snapshots of this node, the oldest first. `replacedBytes` is a running sum of what each has made unnecessary. */
+  /**
+   * The snapshots that this node created, oldest first. `replacedBytes` is a running total of the
+   * data that each snapshot made obsolete.
+   */
   snapshots: { id: string; timeMs: number; replacedBytes: number }[]
-  /** Stands for the snapshots and catalogs of others at the last review of lost branches. */
+  /**
+   * A fingerprint of the foreign snapshots and catalogs at the last review of diverged branches.
+   */
   branches: string
 }
 
@@ -73,13 +99,16 @@ const COPY_BYTES = 4 + 4 * COPY_FIELDS.length
 const CACHED_RECORDS = 4096
 const NO_COUNTERS: Counters = { nextNumber: 0, packs: 0, storedBytes: 0 }
 
-/** Methods throw the errors of {@link CheckedDb}. */
+/**
+ * Maps blob digests to their locations in a vault's packs. Its methods throw the errors of
+ * {@link CheckedDb}.
+ */
 export class BlobIndex {
   readonly scratch: Scratch
   readonly #db: CheckedDb
-  /** Has the rows `p` and `s`. It may be `#db`. */
+  /** The database for the temporary rows (`p` and `s`). It may be the same as `#db`. */
   readonly #temporary: CheckedDb
-  /** The values in JSON that were used last, by their keys. */
+  /** A cache of recently used JSON records, by database key. */
   readonly #records = new LRUCache<string, { value: unknown }>({
     maxSize: CACHED_RECORDS,
     sizeCalculation: () => 1,
@@ -93,10 +122,11 @@ export class BlobIndex {
   }
 
   /**
-   * Replaces a damaged index by an empty one.
+   * Opens or creates the index at `path`. A corrupt index is replaced with an empty one.
    *
-   * @param scratchBytes the memory of {@link scratch}
-   * @param temporaryPath another folder for the pages and {@link scratch}. Then `path` gets no names of files
+   * @param scratchBytes the memory budget of {@link scratch}
+   * @param temporaryPath a separate folder for the pages and {@link scratch}. If it is given, no
+   *   file names are written to `path`.
    * @throws RESOURCE_EXHAUSTED if the disk is full
    */
   static async open(path: string, scratchBytes?: number, temporaryPath = path): Promise<BlobIndex> {
@@ -107,16 +137,19 @@ export class BlobIndex {
     return index
   }
 
-  /** After a failure of the database, the index must be opened anew. */
+  /**
+   * The error with which the database failed, if any. After a failure, the index must be reopened.
+   */
   get failure(): DpsError | undefined {
     return this.#db.failure ?? this.#temporary.failure
   }
 
+  /** The number of indexed packs, their total stored size, and the next unused pack number. */
   get counters(): Readonly<Counters> {
     return this.#record<Counters>('c') ?? NO_COUNTERS
   }
 
-  /** Counts the packs again, which corrects the counters after a power cut. */
+  /** Recomputes the counters from the rows, which corrects them after a power failure. */
   recount(): Promise<void> {
     return this.#changes.run(async () => {
       const counters = { ...this.counters, packs: 0, storedBytes: 0 }
@@ -127,36 +160,46 @@ export class BlobIndex {
     })
   }
 
-  /** Undefined unless its table is in the index. */
+  /** Returns the pack with this name, or undefined if its table is not in the index. */
   pack(name: string): IndexedPack | undefined {
     const number = this.#record<number>(`k${name}`)
     return number === undefined ? undefined : this.#record(`m${number}`)
   }
 
-  /** The names that begin with the prefix, of the packs whose tables are in the index. Sorted. */
+  /** Returns the sorted names of the indexed packs that start with `prefix`. */
   indexedPacks(prefix: string): Promise<string[]> {
     return this.#names(`k${prefix}`)
   }
 
-  /** The last names of all indexed packs, the highest first. */
+  /** Returns the last `limit` names of the indexed packs, in descending order. */
   lastPacks(limit: number): Promise<string[]> {
     return this.#names('k', { reverse: true, limit })
   }
 
+  /** Returns the sorted names of all indexed tree packs. */
   treePacks(): Promise<string[]> {
     return this.#names('t')
   }
 
-  /** Like {@link indexedPacks}, for the packs that the store has. */
+  /**
+   * Returns the sorted names of the stored packs that start with `prefix`. Unlike
+   * {@link indexedPacks}, it includes packs whose tables are not in the index.
+   */
   storedPacks(prefix: string): Promise<string[]> {
     return this.#names(`o${prefix}`)
   }
 
+  /** Returns the known versions of a pack in the store, or an empty array if there are none. */
   versionsOf(name: string): readonly StoredVersion[] {
     return this.#record(`o${name}`) ?? []
   }
 
-  /** @param changes by the name of the pack. No versions mean that the store lacks it */
+  /**
+   * Records which versions of some packs are in the store, and updates the total size.
+   *
+   * @param changes the versions, keyed by pack name. An empty list means that the store doesn't
+   *   have the pack.
+   */
   setVersions(changes: ReadonlyMap<string, readonly StoredVersion[]>): Promise<void> {
     return this.#changes.run(async () => {
       if (changes.size === 0) return
@@ -170,12 +213,14 @@ export class BlobIndex {
     })
   }
 
-  /** The copy that was indexed last is first. */
+  /** Returns all known copies of a blob, with the most recently indexed one first. */
   copiesOf(digest: Digest): BlobCopy[] {
     return this.#decode(this.#db.get(keyOf('b', digest)))
   }
 
-  /** Adds a pack, or writes its rows again. */
+  /**
+   * Adds a pack and its blobs to the index. If the pack is already indexed, its rows are rewritten.
+   */
   add(envelope: ObjectEnvelope & Pick<IndexedPack, 'isSalvaged'>, table: BlobTable): Promise<void> {
     return this.#changes.run(async () => {
       const { name } = envelope
@@ -197,7 +242,7 @@ export class BlobIndex {
     })
   }
 
-  /** Forgets the tables of these packs. Other names are ignored. */
+  /** Removes the tables of these packs from the index. Unknown names are ignored. */
   remove(names: readonly string[]): Promise<void> {
     return this.#changes.run(async () => {
       const counters = { ...this.counters }
@@ -212,7 +257,7 @@ export class BlobIndex {
     })
   }
 
-  /** Deletes the rows of blobs whose packs were all removed. */
+  /** Deletes the rows of blobs that are no longer in any indexed pack. */
   sweep(): Promise<void> {
     return this.#changes.run(async () => {
       const dead: DbChange[] = []
@@ -224,29 +269,39 @@ export class BlobIndex {
     })
   }
 
+  /** Returns one of the {@link IndexNotes}, or undefined if it is not set. */
   note<K extends keyof IndexNotes>(name: K): IndexNotes[K] | undefined {
     return this.#record(`n${name}`)
   }
 
+  /** Stores one of the {@link IndexNotes}. Passing undefined deletes it. */
   setNote<K extends keyof IndexNotes>(name: K, value: IndexNotes[K] | undefined): Promise<void> {
     return this.#changes.run(async () => {
       if (this.note(name) !== value) await this.#write([[`n${name}`, value]])
     })
   }
 
-  /** Trees are read synchronously, so their pages are fetched beforehand and kept here. */
+  /**
+   * The metadata pages that {@link keepPages} has stored. Trees are read synchronously, so their
+   * pages must be downloaded in advance.
+   */
   readonly pages: PageSource = { get: (name) => this.#temporary.get(pageKey(name)) }
 
+  /**
+   * Stores downloaded metadata pages, so that {@link pages} can return them until
+   * {@link dropTemporary} is called.
+   */
   keepPages(pages: readonly NewPage[]): Promise<void> {
     return this.#temporary.write(pages.map(({ name, bytes }) => [pageKey(name), bytes]))
   }
 
-  /** Drops the kept pages, and the tables of {@link scratch}. */
+  /** Deletes the stored pages and all {@link scratch} tables. */
   async dropTemporary(): Promise<void> {
     await this.#temporary.clear('p')
     await this.scratch.clear()
   }
 
+  /** Waits for pending changes, and closes the databases. */
   async close(): Promise<void> {
     await this.#changes.close()
     for (const db of new Set([this.#db, this.#temporary])) await db.close()
@@ -279,7 +334,11 @@ export class BlobIndex {
     return cached.value as T | undefined
   }
 
-  /** @param records values for JSON. Undefined deletes one */
+  /**
+   * Writes JSON records and raw rows in one atomic batch.
+   *
+   * @param records keys with their values. An undefined value deletes the record.
+   */
   async #write(records: readonly [string, unknown][], rows: DbChange[] = []): Promise<void> {
     for (const [key, value] of records)
       rows.push([keyOf(key), value === undefined ? value : Buffer.from(JSON.stringify(value))])

@@ -1,9 +1,12 @@
-/** A local LevelDB whose values begin with their CRC-32C. Nothing is synced, so it only suits what can be computed again. */
+/**
+ * A local LevelDB that prefixes each value with its CRC-32C. Writes are not synced to disk, so it
+ * is suitable only for data that can be recomputed.
+ */
 import { mkdir, rm } from 'node:fs/promises'
 import { crc32c, DpsError, memoryFor, toDpsError, yieldEvery } from '../../base/index.js'
 import { levelDb, levelError, openScrubbed, type ScrubbedDb } from '../../leveldb/index.js'
 
-/** Without a value, the row is deleted. */
+/** One change in a write batch. An undefined value deletes the row. */
 export type DbChange = [key: Buffer, value: Uint8Array | undefined]
 
 const sizes = () => ({
@@ -11,12 +14,20 @@ const sizes = () => ({
   maxFileSize: 8 << 20,
   cacheSize: memoryFor('vaultIndex'),
 })
-/** Looking up this many rows takes about two milliseconds. */
+/**
+ * Number of row lookups to do before yielding to the event loop. They take about two milliseconds.
+ */
 export const TURN_LOOKUPS = 256
 
-/** Methods throw RESOURCE_EXHAUSTED if the disk is full, and UNAVAILABLE if the database is damaged. */
+/**
+ * A key-value store that verifies a checksum on every read. Its methods throw RESOURCE_EXHAUSTED if
+ * the disk is full, and UNAVAILABLE if the database is corrupt.
+ */
 export class CheckedDb {
-  /** After a failure, the database must be opened anew. With DATA_LOSS, closing deletes it. */
+  /**
+   * The first error with which the database failed. After a failure it must be reopened. If the
+   * code is DATA_LOSS, closing the database deletes it.
+   */
   failure: DpsError | undefined
   readonly #path: string
   readonly #db: ScrubbedDb
@@ -26,11 +37,11 @@ export class CheckedDb {
     this.#db = db
   }
 
-  /** Replaces a damaged database by an empty one. */
+  /** Opens or creates the database at `path`. A corrupt database is replaced with an empty one. */
   static async open(path: string): Promise<CheckedDb> {
     const open = async () => {
       await mkdir(path, { recursive: true, mode: 0o700 })
-      // After damage, the next read fails.
+      // No handler is needed, because the next read fails if the scrubber finds corruption.
       const scrubbing = { name: 'vault-index-scrub', onDamage: () => {} }
       return new CheckedDb(path, await openScrubbed(() => levelDb(path, sizes()), path, scrubbing))
     }
@@ -43,6 +54,10 @@ export class CheckedDb {
     }
   }
 
+  /**
+   * Synchronously reads and verifies the value of a key. Returns undefined if the key doesn't
+   * exist.
+   */
   get(key: Buffer): Buffer | undefined {
     try {
       this.#db.verifySync(key)
@@ -53,7 +68,7 @@ export class CheckedDb {
     }
   }
 
-  /** The rows whose keys begin with the prefix, in the order of their keys. */
+  /** Yields the rows whose keys start with `prefix`, in key order. */
   async *rows(
     prefix: string,
     options: { reverse?: boolean; limit?: number } = {},
@@ -67,7 +82,7 @@ export class CheckedDb {
     }
   }
 
-  /** All or nothing. */
+  /** Applies a batch of changes atomically. */
   async write(changes: readonly DbChange[]): Promise<void> {
     if (changes.length === 0) return
     try {
@@ -84,17 +99,24 @@ export class CheckedDb {
     }
   }
 
-  /** Deletes the rows whose keys begin with the prefix. It only sets {@link failure} if that fails. */
+  /**
+   * Deletes the rows whose keys start with `prefix`. An error is not thrown, but only recorded in
+   * {@link failure}.
+   */
   async clear(prefix: string): Promise<void> {
     await this.#db.clear(rangeOf(prefix)).catch((error) => this.#failed(error))
   }
 
+  /** Closes the database, and deletes it if it was found to be corrupt. */
   async close(): Promise<void> {
     await this.#db.close()
     if (this.failure?.code === 'DATA_LOSS') await rm(this.#path, { recursive: true, force: true })
   }
 
-  /** Never DATA_LOSS, which callers take for damage in the vault. */
+  /**
+   * Records a failure, and returns the error to throw. That error is never DATA_LOSS, which callers
+   * would mistake for corruption in the vault.
+   */
   #failed(error: unknown): DpsError {
     this.failure ??= levelError(error, this.#path)
     const { code, message } = this.failure
@@ -104,14 +126,17 @@ export class CheckedDb {
   }
 }
 
-/** @param prefix ASCII */
+/** Returns the LevelDB range of all keys that start with `prefix`, which must be ASCII. */
 function rangeOf(prefix: string) {
   const lt = Buffer.from(prefix)
   lt[lt.length - 1]!++
   return { gte: Buffer.from(prefix), lt }
 }
 
-/** LevelDB returns flipped bits without a word, and a prune would then keep the wrong blob. */
+/**
+ * Prefixes a value with its CRC-32C. LevelDB can silently return flipped bits, which would make a
+ * prune keep the wrong blob.
+ */
 function withChecksum(value: Uint8Array): Buffer {
   const stored = Buffer.allocUnsafe(4 + value.length)
   stored.set(value, stored.writeUInt32BE(crc32c(value)))

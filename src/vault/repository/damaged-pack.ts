@@ -1,7 +1,8 @@
 /**
- * Reads what is left of a pack that is corrupt or truncated. Authentication covers parts of 64 KiB, so it can't tell the
- * intact bytes of a damaged part from the wrong ones. This module therefore decrypts without it, and verifies the
- * results instead: a table has its own tag, and the caller must compare each blob with its digest. See decision 167.
+ * Salvages data from a corrupt or truncated pack. Each authentication tag covers a 64 KiB part, so
+ * it can't show which bytes of a corrupt part are still intact. This module therefore decrypts
+ * without authentication and verifies the results instead: a table has its own tag, and the caller
+ * must check each blob against its digest. See decision 167.
  */
 import { timingSafeEqual } from 'node:crypto'
 import { type AbortOptions, toDpsError } from '../../base/index.js'
@@ -31,16 +32,23 @@ import type { ObjectStore, StoredVersion } from '../stores/store.js'
 
 interface DamagedPackComponents {
   store: Pick<ObjectStore, 'read'>
-  /** @throws DATA_LOSS if the vault has no such key */
+  /**
+   * Returns the key that encrypts an object.
+   *
+   * @throws DATA_LOSS if the vault doesn't have that key
+   */
   keyOf(envelope: ObjectEnvelope): Promise<HistoryKey>
 }
 
-/** One version of a pack, during one attempt to read it. Methods throw DATA_LOSS, and the errors of the store. */
+/**
+ * Salvages data from one version of a corrupt pack. An instance serves a single read attempt. Its
+ * methods throw DATA_LOSS, or any error from the store.
+ */
 export class DamagedPack {
   readonly #components: DamagedPackComponents
   readonly #version: StoredVersion
   readonly #options: AbortOptions
-  /** The responses of the store by their range, so that no range is requested twice. */
+  /** The store's responses, keyed by byte range, so that no range is requested twice. */
   readonly #ranges = new Map<string, Promise<Buffer>>()
 
   constructor(components: DamagedPackComponents, version: StoredVersion, options: AbortOptions) {
@@ -50,8 +58,9 @@ export class DamagedPack {
   }
 
   /**
-   * Finds an intact copy of the envelope and of the table. Each is stored at both ends, and the corruption may have hit
-   * one of each, so all combinations are tried. It fails for a pack of feature level 1, whose table has no tag.
+   * Finds an intact copy of the pack's envelope and table. Both are stored at each end of the pack,
+   * and corruption may have hit one copy of each, so all combinations are tried. This fails for a
+   * pack from feature level 1, whose table has no tag.
    */
   async table(): Promise<{ envelope: ObjectEnvelope; table: BlobTable }> {
     for (const readEnvelope of [() => this.#header(), () => this.#trailer()]) {
@@ -68,8 +77,9 @@ export class DamagedPack {
   }
 
   /**
-   * Returns the unverified plain bytes of the parts from `from` up to `to` (exclusive). There are fewer of them if the
-   * pack is truncated. Whole parts are requested, because the store must not learn where a blob ends.
+   * Returns the unverified plaintext of the parts from `from` up to but not including `to`. The
+   * result is shorter if the pack is truncated. Whole parts are requested, so that the store
+   * doesn't learn where a blob ends.
    */
   async parts(envelope: ObjectEnvelope, from: number, to: number): Promise<Buffer> {
     const key = await this.#components.keyOf(envelope)
@@ -99,7 +109,8 @@ export class DamagedPack {
     const tableBytes = length.readUInt32BE()
     const tagsAt =
       end === 'front' ? lengthAt + TABLE_LENGTH_BYTES : lengthAt - tableBytes - TABLE_TAGS_BYTES
-    // First, because a pack without a head has a user's bytes here, and the range of the next request would reveal them.
+    // Verify the length first. In a pack without a head, these bytes are user data, and the range
+    // of the next request would leak them.
     await verify(length, tagsAt)
     if (tableBytes > DECODED_BYTES_MAX) throw damagedObject(envelope.name)
     const table = await this.#plain(envelope, tagsAt + TABLE_TAGS_BYTES, tableBytes)
@@ -115,7 +126,7 @@ export class DamagedPack {
     return bytes.subarray(0, length)
   }
 
-  /** Stops at the end of the object. */
+  /** Reads a byte range, clamped to the end of the object. */
   async #read(start: number, wantedEnd: number): Promise<Buffer> {
     const end = Math.min(wantedEnd, this.#version.sizeBytes)
     if (start >= end) return Buffer.alloc(0)

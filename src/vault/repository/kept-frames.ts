@@ -1,6 +1,7 @@
 /**
- * Keeps the frames of tree packs on the local disk. Pages and manifests are small, and a walk asks for them in an order
- * that has nothing to do with their packs. So each frame is downloaded once, and only if one of its blobs is needed.
+ * Caches the frames of tree packs on the local disk. Pages and manifests are small, and a traversal
+ * requests them in an order that is unrelated to their packs. With this cache, each frame is
+ * downloaded at most once, and only if one of its blobs is needed.
  */
 import type { AbortOptions } from '../../base/index.js'
 import { type Digest, sha256 } from '../../content/index.js'
@@ -8,9 +9,16 @@ import type { BlobCopy } from './blob-index.js'
 import { type PackReader, unlessDamaged } from './pack-reader.js'
 import type { ScratchTable } from './scratch.js'
 
-/** A frame is stored in slices, so that reading a small blob costs little. */
+/**
+ * Size of the slices in which a frame is cached, so that reading a small blob doesn't load the
+ * whole frame.
+ */
 const SLICE_BYTES = 2048
 
+/**
+ * Serves pages and manifests from an on-disk cache of frames, and downloads each frame on first
+ * use.
+ */
 export class KeptFrames {
   readonly #reader: PackReader
   readonly #slices: ScratchTable<Uint8Array>
@@ -21,7 +29,12 @@ export class KeptFrames {
     this.#slices = slices
   }
 
-  /** Undefined if the frame is damaged. The blob itself may still be intact. @throws the errors of the store */
+  /**
+   * Returns a verified blob, downloading its frame if that is not cached yet. Returns undefined if
+   * the frame is corrupt, although the blob itself may still be salvageable.
+   *
+   * @throws any error from the store
+   */
   async blob(copy: BlobCopy, digest: Digest, options: AbortOptions): Promise<Buffer | undefined> {
     const { pack, frameOffset } = copy
     const frame = `${pack.number} ${frameOffset}`
@@ -53,7 +66,7 @@ export class KeptFrames {
     const plain = await this.#reader.frame(copy.pack, copy, options).catch(unlessDamaged)
     for (let at = 0; plain !== undefined && at < plain.length; at += SLICE_BYTES)
       await this.#slices.set(`${frame} ${at}`, plain.subarray(at, at + SLICE_BYTES))
-    // Marks the frame as read, also if it is damaged.
+    // Mark the frame as downloaded, even if it is corrupt.
     await this.#slices.set(frame, new Uint8Array(0))
   }
 }

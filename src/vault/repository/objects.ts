@@ -1,8 +1,9 @@
 /**
- * Knows which objects a vault has, and is the one place that concludes that an object is gone. That needs three
- * answers of the store, in this order: it lacks the object, it sends another object of this vault, and asked for the first
- * one by its name, it still lacks it. One outage can't give all three. A listing alone proves nothing, and neither does an
- * acknowledged write.
+ * Tracks which objects a vault has. This is the only code that concludes that an object is gone,
+ * and it requires three responses from the store, in this order: the object is missing, another
+ * object of this vault can be read, and the first object is still missing when it is requested by
+ * name. A single outage can't produce all three. A listing alone proves nothing, and neither does
+ * an acknowledged write.
  */
 import { hash } from 'node:crypto'
 import { type AbortOptions, DpsError, Limit, readAhead, toDpsError } from '../../base/index.js'
@@ -28,46 +29,66 @@ import { unlessDamaged } from './pack-reader.js'
 export interface VaultObjectsComponents {
   store: ObjectStore
   location: string
-  /** The names of objects that identify this vault. A place with none of them is another one. Empty if none is known. */
+  /**
+   * Returns the names of objects that identify this vault. A location that has none of them is not
+   * this vault. The list is empty if no such object is known.
+   */
   landmarks(): Promise<readonly string[]>
-  /** Keeps the versions of the packs. Without it, they are in memory like those of the other objects. */
+  /**
+   * The index that stores the versions of packs. Without it, they are kept in memory like those of
+   * other objects.
+   */
   index?: BlobIndex
 }
 
 interface Listing {
-  /** The objects that are not retired. */
+  /** The names of the listed objects, excluding retired ones. */
   names: string[]
-  /** Whether the store has other objects or versions than were known. */
+  /** True if the store's objects or versions differ from what was known before. */
   hasChanged: boolean
-  /** Set if the listing may be incomplete. */
+  /** The reason why the listing may be incomplete, if there is one. */
   blindSpot: DpsError | undefined
 }
 
-/** Small requests at the same time. */
+/** Maximum number of small requests that are sent to the store concurrently. */
 export const REQUESTS_AT_ONCE = 8
 
-/** For each of these folders, a pointer names the object that others must not overlook. */
+/**
+ * The folders that have a pointer object. The pointer names the folder's latest object, so that
+ * other clusters find it even if a listing omits it.
+ */
 const POINTED_FOLDERS: readonly VaultFolder[] = ['keys', 'catalogs']
 const POINTERS = 'latest/'
 const POINTER_BYTES = 64
 
+/**
+ * Lists and uploads the objects of a vault, and distinguishes objects that are really gone from
+ * those that the store is temporarily not showing.
+ */
 export class VaultObjects {
   readonly store: ObjectStore
   /**
-   * The object that the store has last refused to send. Retired ones don't count. Neither do catalogs, because a backup
-   * retires those without reading them: one that is needed is a blind spot.
+   * The name of the last object that the store refused to send. Retired objects are ignored. So are
+   * catalogs, because a backup retires them without reading them; a refused catalog that is needed
+   * becomes a blind spot instead.
    */
   refused: string | undefined
-  /** Why a folder or an object could not be seen at the last attempt, by its name. */
+  /**
+   * The folders and objects that could not be fully listed or read in the last attempt, keyed by
+   * name, each with its error.
+   */
   readonly blindSpots = new Map<string, DpsError>()
-  /** The object that each folder's pointer named at the last listing. */
+  /** The object that each folder's pointer referred to in the last listing. */
   readonly pointed = new Map<VaultFolder, string>()
-  /** Retired objects. */
+  /** The names of the retired objects, which are treated as absent. */
   protected readonly hidden = new Set<string>()
   readonly #components: VaultObjectsComponents
   readonly #versions = new Map<string, readonly StoredVersion[]>()
   readonly #expected = new Set<string>()
-  /** A cut costs every object that the store has not acknowledged, also if all of its bytes were sent. */
+  /**
+   * Limits uploads to one at a time, because a dropped connection wastes every upload that the
+   * store has not acknowledged, even if all of its bytes were sent.
+   */
   readonly #uploads = new Limit(1)
 
   constructor(components: VaultObjectsComponents) {
@@ -75,58 +96,72 @@ export class VaultObjects {
     this.store = components.store
   }
 
-  /** As of the last listing, the oldest first. */
+  /** Returns the versions of an object as of the last listing, oldest first. */
   versionsOf(name: string): readonly StoredVersion[] {
     return this.#indexFor(name)?.versionsOf(name) ?? this.#versions.get(name) ?? []
   }
 
-  /** The objects that are not retired, as of the last listing. */
+  /**
+   * Returns the names of the objects in a folder as of the last listing, excluding retired ones.
+   */
   names(folder: Exclude<VaultFolder, 'packs'>): string[] {
     return this.#inMemory(folder).filter((name) => !this.hidden.has(name))
   }
 
-  /** Like {@link names}. It takes time and memory for each pack. */
+  /**
+   * Returns the names of all packs that are not retired. Unlike {@link names}, it reads the index,
+   * and its time and memory grow with the number of packs.
+   */
   async packNames(): Promise<string[]> {
     return (await this.#known('packs/')).filter((name) => !this.hidden.has(name))
   }
 
-  /** Whether {@link names} or {@link packNames} has the object. */
+  /** Checks whether an object was in the last listing and is not retired. */
   isListed(name: string): boolean {
     return !this.hidden.has(name) && this.versionsOf(name).length > 0
   }
 
-  /** The size of all versions, also of retired objects. */
+  /** The total size in bytes of all object versions, including those of retired objects. */
   get storedBytes(): number {
     const ofPacks = this.#components.index?.counters.storedBytes ?? 0
     return ofPacks + bytesOfVersions([...this.#versions.values()].flat())
   }
 
-  /** @throws READ_REFUSED if the vault may have more than was seen of it */
+  /**
+   * Checks that every listing was complete and no object was withheld.
+   *
+   * @throws READ_REFUSED if the vault may contain more than could be seen
+   */
   checkAllSeen(): void {
     const [error] = this.blindSpots.values()
     if (error !== undefined) throw error
   }
 
-  /** @throws READ_REFUSED if the last listing of one of these folders may be incomplete */
+  /**
+   * Checks that the last listing of each of these folders was complete.
+   *
+   * @throws READ_REFUSED if one of the listings may be incomplete
+   */
   checkListed(folders: readonly VaultFolder[] = VAULT_FOLDERS): void {
     for (const folder of folders) if (this.blindSpots.has(folder)) throw this.blindSpots.get(folder)
   }
 
-  /** The next listing asks for these objects by their names, if it lacks them. */
+  /** Marks objects as expected. If the next listing omits one of them, it is requested by name. */
   protected expect(names: Iterable<string>): void {
     for (const name of names) if (this.versionsOf(name).length === 0) this.#expected.add(name)
   }
 
-  /** Whether something names a pack that no listing has shown yet. */
+  /** True if some pack is expected, but has not appeared in any listing yet. */
   protected get expectsPacks(): boolean {
     return [...this.#expected].some((name) => isObjectName('packs', name))
   }
 
   /**
-   * Lists a folder of the store again. Files with other names than a vault gives are ignored. If the listing leaves
-   * out an object that the store has, the folder becomes a blind spot.
+   * Lists a folder of the store, and returns the names of its objects that are not retired. Files
+   * that are not named like vault objects are ignored. If the listing omits an object that the
+   * store has, the folder is recorded in {@link blindSpots}.
    *
-   * @throws UNAVAILABLE if the place has nothing of this vault, and the errors of the store
+   * @throws UNAVAILABLE if the location doesn't contain this vault, and any error from the store
    */
   async list(folder: VaultFolder, options: AbortOptions): Promise<string[]> {
     const { names, blindSpot } = await this.listBelow(folder, `${folder}/`, options)
@@ -135,7 +170,10 @@ export class VaultObjects {
     return names
   }
 
-  /** Like {@link list}, for the objects whose names begin with a prefix. The caller notes the blind spot. */
+  /**
+   * Lists the objects whose names start with `prefix`. Unlike {@link list}, it leaves it to the
+   * caller to record a blind spot.
+   */
   protected async listBelow(
     folder: VaultFolder,
     prefix: string,
@@ -154,7 +192,8 @@ export class VaultObjects {
       this.pointed.set(folder, latest)
       this.expect([latest])
     }
-    // Taken first, because an object that is put during the listing may be missing in it.
+    // Capture the known objects first, because an object that is uploaded during the listing may
+    // not appear in it.
     const known = new Set([...(await this.#known(prefix)), ...this.#expected])
     const listed = new Map<string, StoredVersion[]>()
     for (const version of await this.store.list(prefix, options)) {
@@ -176,7 +215,11 @@ export class VaultObjects {
     return { names, hasChanged, blindSpot }
   }
 
-  /** @throws READ_REFUSED if the store has one of these objects, or doesn't tell */
+  /**
+   * Requests, by name, the objects that a listing omitted, and forgets those that are really gone.
+   *
+   * @throws READ_REFUSED if the store does have one of them, or refuses to say
+   */
   async #askFor(unlisted: readonly string[], options: AbortOptions): Promise<void> {
     await this.checkInPlace(options)
     const gone = new Set(unlisted)
@@ -197,7 +240,7 @@ export class VaultObjects {
     })
   }
 
-  /** Records the versions of objects. None means that the object is gone. */
+  /** Records the versions of objects. An empty list means that the object is gone. */
   async #set(objects: Iterable<readonly [string, readonly StoredVersion[]]>): Promise<void> {
     const packs = new Map<string, readonly StoredVersion[]>()
     for (const [name, versions] of objects) {
@@ -211,7 +254,7 @@ export class VaultObjects {
     if (packs.size > 0) await this.#components.index?.setVersions(packs)
   }
 
-  /** Also the retired ones. */
+  /** Returns the names of all known objects that start with `prefix`, including retired ones. */
   async #known(prefix: string): Promise<string[]> {
     return (await this.#indexFor(prefix)?.storedPacks(prefix)) ?? this.#inMemory(prefix)
   }
@@ -224,7 +267,12 @@ export class VaultObjects {
     return name.startsWith('packs/') ? this.#components.index : undefined
   }
 
-  /** @throws UNAVAILABLE unless the store sends an object of this vault now: an empty mount point has lost nothing */
+  /**
+   * Checks that the vault is really at its location, by reading one of its known objects. This
+   * prevents an empty mount point from being mistaken for data loss.
+   *
+   * @throws UNAVAILABLE if the store has none of those objects
+   */
   async checkInPlace(options: AbortOptions): Promise<void> {
     const landmarks = await this.#components.landmarks()
     for (const name of landmarks) {
@@ -237,7 +285,10 @@ export class VaultObjects {
     })
   }
 
-  /** Like `ObjectStore.read`, but DATA_LOSS is certain. */
+  /**
+   * Reads a byte range like `ObjectStore.read`, but throws DATA_LOSS only after checking that the
+   * vault is in place and retrying.
+   */
   protected readonly readRange: ObjectStore['read'] = async (version, start, end, options) => {
     const { name } = version
     const read = () =>
@@ -252,7 +303,10 @@ export class VaultObjects {
     return read()
   }
 
-  /** Asks for the first byte of an object that was listed or put. A refusal is no loss. */
+  /**
+   * Checks whether the store has lost an object that was listed or uploaded, by requesting its
+   * first byte. A refused read doesn't count as a loss.
+   */
   async hasLost(name: string, options: AbortOptions): Promise<boolean> {
     const [version] = this.versionsOf(name)
     if (version === undefined) return true
@@ -265,10 +319,10 @@ export class VaultObjects {
   }
 
   /**
-   * Resolves when the store has sent the end of the new object back.
+   * Uploads an object, and confirms the upload by reading the end of the object back.
    *
-   * @param line limits the uploads that run at a time. By default, it is one
-   * @throws UNAVAILABLE if it has dropped it
+   * @param line limits the number of concurrent uploads. The default is one at a time.
+   * @throws UNAVAILABLE if the store acknowledged the object but didn't keep it
    */
   async put(object: NewObject, options: ObjectPutOptions, line?: Limit): Promise<void> {
     await this.#set([[object.name, [await this.#putChecked(object, options, line)]]])
@@ -289,7 +343,10 @@ export class VaultObjects {
     throw notKept(this.#components.location, name)
   }
 
-  /** From now on, every cluster finds this object, also if listings leave it out. */
+  /**
+   * Points a folder's pointer at an object, so that every cluster finds the object even if listings
+   * omit it.
+   */
   async pointTo(folder: 'keys' | 'catalogs', name: string, options: AbortOptions): Promise<void> {
     const former = await this.#readPointer(folder, options)
     if (former === name) return
@@ -301,7 +358,7 @@ export class VaultObjects {
       sha256: hash('sha256', bytes, 'hex'),
     }
     await this.#putChecked(pointer, options).catch((error) => {
-      // A write-once store replaces no object. There, listings must do.
+      // A write-once store can't overwrite the pointer. Readers then have to rely on listings.
       const isDenied = ['PERMISSION_DENIED', 'FAILED_PRECONDITION'].includes(toDpsError(error).code)
       if (former === undefined || !isDenied) throw error
     })
@@ -319,7 +376,10 @@ export class VaultObjects {
     }
   }
 
-  /** Lists the earlier versions of each pointer, oldest first. In a bucket with versioning, each change leaves one behind. */
+  /**
+   * Lists the superseded versions of each pointer, oldest first. In a versioned bucket, every
+   * update leaves one behind.
+   */
   async formerPointers(options: AbortOptions): Promise<StoredVersion[][]> {
     const listed = await this.store.list(POINTERS, options)
     return POINTED_FOLDERS.map((folder) =>
@@ -328,12 +388,14 @@ export class VaultObjects {
   }
 
   /**
-   * Forgets an object whose known versions have been deleted.
+   * Forgets an object after its known versions have been deleted.
    *
-   * @returns false if the store has another version, which {@link versionsOf} then includes
+   * @returns false if the store has another version of the object, which {@link versionsOf} then
+   *   includes
    */
   async confirmDeleted(name: string, options: AbortOptions): Promise<boolean> {
-    // A repeated upload has several versions, and a listing may omit some. One that stays would pass for a foreign catalog.
+    // A retried upload creates several versions, and a listing may omit some. A leftover version
+    // would be mistaken for another cluster's catalog.
     const left = isObjectName('catalogs', name) && (await this.store.find(name, options))
     const removed = this.versionsOf(name)
     if (left && removed.every(({ versionId = left.versionId }) => versionId !== left.versionId)) {
@@ -346,11 +408,15 @@ export class VaultObjects {
   }
 }
 
-/** Equal for the same versions, whether a listing or an upload has named them. */
+/**
+ * Returns a string that identifies a list of versions, regardless of whether they came from a
+ * listing or an upload.
+ */
 function idsOf(versions: readonly StoredVersion[]): string {
   return versions.map(({ versionId = 'null', sizeBytes }) => `${versionId} ${sizeBytes}`).join()
 }
 
+/** Creates the error for data that the store acknowledged, but that can't be read back. */
 export function notKept(location: string, what: string): DpsError {
   return new DpsError('UNAVAILABLE', `${location} has accepted ${what}, but doesn't send it back`, {
     hint: 'if this happens again, tell the provider, or use another store',

@@ -1,4 +1,25 @@
-/** Reads tables and blobs from the objects of a store, and trusts none of its bytes. */
+/**
+ * Reads pack tables and blobs from a store that is not trusted.
+ *
+ * Data is authenticated as it is decrypted, and each blob is also checked against its digest. The
+ * exceptions are `frame`, which doesn't check digests, and `sealedRun`, which returns raw
+ * ciphertext. Requests always cover whole 64 KiB parts, so the store doesn't learn where a blob
+ * starts or ends. If an object has several versions, they are tried from oldest to newest, because
+ * objects are written only once and a later version probably comes from an attacker. Only missing
+ * or corrupt data is reported as DATA_LOSS, so an outage is never mistaken for corruption.
+ *
+ * Most of the code reduces the number of requests, which are slow and often billed:
+ *
+ * - Decrypted parts and decompressed frames are cached briefly, and concurrent readers share one
+ *   download. For that reason, a caller's abort signal stops its own wait, but not the shared
+ *   request.
+ * - For small blobs, the reader detects sequential access and reads ahead.
+ * - Large blobs are the chunks of large files, whose readers do their own read-ahead. Requests for
+ *   adjacent ranges are merged instead.
+ *
+ * Small and large reads have separate concurrency limits, so that a manifest doesn't queue behind a
+ * bulk download.
+ */
 
 import { hash } from 'node:crypto'
 import { LRUCache } from 'lru-cache'
@@ -40,22 +61,34 @@ import { DamagedPack } from './damaged-pack.js'
 
 export interface PackReaderComponents {
   store: Pick<ObjectStore, 'read'>
-  /** The oldest first. Objects are written once, so later versions are usually those of an attacker. */
+  /**
+   * Returns the versions of an object, oldest first. Objects are written only once, so later
+   * versions usually come from an attacker.
+   */
   versionsOf(name: string): readonly StoredVersion[]
-  /** Undefined if the vault has no such key. */
+  /** Returns the key with this id, or undefined if the vault doesn't have it. */
   keyOf(id: string): Promise<HistoryKey | undefined>
 }
 
 /**
- * Blobs from this size on are the chunks of large files. Their readers ask for the next ones themselves, and know where
- * they will stop. So nothing is read ahead for them here, and their requests are joined instead.
+ * Size from which a blob is treated as a chunk of a large file. Readers of such files do their own
+ * read-ahead and know where they will stop, so their requests are merged instead of being extended.
  */
 const LARGE_BLOB_BYTES = 256 * 1024
-/** A request of 1 MiB takes no further chunks, so that one reader keeps several connections busy. */
+/**
+ * Number of parts (1 MiB) at which a request stops merging with others, so that a single reader can
+ * keep several connections busy.
+ */
 const JOINED_PARTS = 16
-/** The chunks that a reader asks for together arrive within this time. */
+/**
+ * How long a request waits for adjacent ones to merge with. The chunks that a reader requests
+ * together arrive within this time.
+ */
 const JOIN_MS = 2
-/** A reader of small blobs that goes on in a pack gets as many parts ahead as it has read there, up to 4 MiB. */
+/**
+ * Maximum read-ahead for small blobs, in parts (4 MiB). Below this limit, a sequential reader gets
+ * as many parts ahead as it has already read in the pack.
+ */
 const AHEAD_PARTS_MAX = 64
 const CACHED_PARTS = 512
 const STREAKS_MAX = 64
@@ -63,35 +96,43 @@ const FRAMES_BYTES_MAX = 8 * 2 ** 20
 const CACHED_MS = 30_000
 const READS_AT_ONCE = 6
 
-/** Undefined if it was changed. */
+/** The plaintext of one part of a pack, or undefined if the part is corrupt or missing. */
 type Part = Buffer | undefined
 type Parts = readonly Part[]
 
-/** The numbers of consecutive parts. `to` is exclusive. */
+/** A range of consecutive part indexes. `to` is exclusive. */
 interface PartRange {
   from: number
   to: number
 }
 
 interface ReadParts {
-  /** The number of the first part. */
+  /** The index of the first part in `parts`. */
   from: number
   parts: Parts
 }
 
-/** Methods throw DATA_LOSS if an object is missing or was changed, and otherwise the errors of the store. */
+/**
+ * Downloads, decrypts and verifies data from packs. Its methods throw DATA_LOSS if an object is
+ * missing or corrupt, and otherwise rethrow the store's errors.
+ */
 export class PackReader {
   readonly #components: PackReaderComponents
   readonly #closing = new AbortController()
-  /** Separate, so that a manifest or a small file doesn't wait behind what others read ahead. */
+  /**
+   * Small and large reads have separate limits, so that a manifest or a small file doesn't queue
+   * behind another reader's read-ahead.
+   */
   readonly #small = new Limit(READS_AT_ONCE)
   readonly #large = new Limit(READS_AT_ONCE)
-  /** The requests for large blobs that were not sent yet. `key` names the version of the pack. */
+  /**
+   * The requests for large blobs that have not been sent yet. `key` identifies the pack version.
+   */
   readonly #waiting = new Map<PartRange & { key: string }, Promise<ReadParts>>()
-  /** Those that wait or run. */
+  /** The number of requests for large blobs that are waiting or in flight. */
   #largeRequests = 0
   readonly #cached = new SharedLoads<Part>(CACHED_PARTS)
-  /** For each pack, the parts that were last read one after the other. */
+  /** The most recent range of sequentially read parts in each pack. */
   readonly #streaks = new LRUCache<string, PartRange>({ max: STREAKS_MAX })
   readonly #frames = new SharedLoads<Buffer>(FRAMES_BYTES_MAX)
 
@@ -100,8 +141,9 @@ export class PackReader {
   }
 
   /**
-   * Reads the table of a pack, usually with one request. If the end of the pack is corrupt or missing, it salvages the
-   * table, and sets `isSalvaged`. The pack is then damaged, and may lack some of the blobs that the table lists.
+   * Reads the table of a pack, usually with a single request. If the end of the pack is corrupt or
+   * missing, it salvages the table and sets `isSalvaged`. Such a pack may be missing some of the
+   * blobs that its table lists.
    */
   async table(
     name: string,
@@ -149,7 +191,10 @@ export class PackReader {
     })
   }
 
-  /** Don't change the bytes: other reads may share them. */
+  /**
+   * Reads a blob and verifies its digest. The caller must not modify the bytes, because other reads
+   * may share them.
+   */
   async blob(
     pack: ObjectEnvelope,
     position: BlobPosition,
@@ -165,8 +210,9 @@ export class PackReader {
   }
 
   /**
-   * Reads a blob for which {@link blob} has failed. It succeeds if the blob's own bytes, or those of its compressed
-   * frame, are intact, even though a part around them is corrupt or incomplete.
+   * Tries to recover a blob after {@link blob} has failed. It succeeds if the blob's own bytes, or
+   * those of its compressed frame, are intact, even if the surrounding part is corrupt or
+   * truncated.
    */
   salvageBlob(
     pack: ObjectEnvelope,
@@ -179,7 +225,7 @@ export class PackReader {
     const { from, to } = partsAround(start, length)
     const salvage = async (version: StoredVersion) => {
       if (isCutOff(position, version)) throw damagedObject(pack.name)
-      // Small blobs share their parts, and so the request.
+      // Small blobs in the same part share one request.
       const read = () => this.#damaged(version, this.#closing).parts(pack, from, to)
       const key = `${partKey(version, from)} ${to} unverified`
       const cachedBytes = Math.max(1, to - from) * PART_BYTES
@@ -200,7 +246,7 @@ export class PackReader {
     return new DamagedPack({ store: this.#components.store, keyOf }, version, { signal })
   }
 
-  /** The plain bytes of the frame that has this blob. */
+  /** Returns the decrypted and decompressed frame that contains a blob. */
   frame(pack: ObjectEnvelope, position: BlobPosition, { signal }: AbortOptions): Promise<Buffer> {
     const { frameOffset, frameStoredBytes, framePlainBytes, sizeBytes } = position
     const stored = () => this.#range(pack, frameOffset, frameStoredBytes, sizeBytes)
@@ -217,7 +263,10 @@ export class PackReader {
     )
   }
 
-  /** Reads parts with one request, past the cache. They are neither decrypted nor verified, and a truncated pack yields fewer. */
+  /**
+   * Downloads a range of parts with a single request, bypassing the cache. The parts are neither
+   * decrypted nor verified, and a truncated pack yields fewer of them.
+   */
   async sealedRun(
     pack: ObjectEnvelope,
     { from, to }: PartRange,
@@ -230,7 +279,7 @@ export class PackReader {
     return { pack, secret, from, sealed }
   }
 
-  /** The one blob of a snapshot or a catalog. */
+  /** Reads the single blob that a snapshot or catalog object contains. */
   async onlyBlob(name: string, options: AbortOptions): Promise<Buffer> {
     const { envelope, table } = await this.#table(name, options, { keepsEnd: true })
     const [[digest, position] = []] = positionsIn(table)
@@ -238,7 +287,7 @@ export class PackReader {
     return this.blob(envelope, position, digest, options)
   }
 
-  /** Reads a whole object, and compares it with its name. */
+  /** Downloads a whole object, and verifies it against the hash in its name. */
   whole(name: string, bytesMax: number, options: AbortOptions): Promise<Buffer> {
     return this.#fromAnyVersion(name, async (version) => {
       if (version.sizeBytes === 0 || version.sizeBytes > bytesMax) throw damagedObject(name)
@@ -248,19 +297,25 @@ export class PackReader {
     })
   }
 
-  /** After this call, each blob comes from the store again. */
+  /** Clears all caches, so that later reads fetch their blobs from the store again. */
   forget(): void {
     this.#cached.clear()
     this.#streaks.clear()
     this.#frames.clear()
   }
 
+  /** Aborts the shared downloads that are in flight, and clears the caches. */
   close(): void {
     this.#closing.abort(new DpsError('UNAVAILABLE', 'the vault was closed', { hint: 'try again' }))
     this.forget()
   }
 
-  /** @param blobBytes the plain size of the blob for which the range is read */
+  /**
+   * Reads a range of a pack's plaintext through the cache.
+   *
+   * @param blobBytes the size of the blob that the range is read for, which selects between
+   *   read-ahead and request merging
+   */
   #range(pack: ObjectEnvelope, start: number, length: number, blobBytes: number): Promise<Buffer> {
     const { from, to } = partsAround(start, length)
     const isLarge = blobBytes >= LARGE_BLOB_BYTES
@@ -275,7 +330,10 @@ export class PackReader {
     })
   }
 
-  /** The part at which a read should end. It goes further only when half of what was read ahead is used up. */
+  /**
+   * Returns the part index at which a read should end, including any read-ahead. It reads further
+   * ahead only once half of the previous read-ahead has been consumed.
+   */
   #aheadTo(pack: ObjectEnvelope, version: StoredVersion, { from, to }: PartRange): number {
     const last = this.#streaks.get(pack.name)
     const goesOn = last !== undefined && from >= last.from && from <= last.to
@@ -285,7 +343,10 @@ export class PackReader {
     return ahead <= 0 || this.#cached.has(partKey(version, to + (ahead >> 1))) ? to : to + ahead
   }
 
-  /** Calls `read` for each gap in the cache. */
+  /**
+   * Returns a promise for each part in a range, and calls `read` for each stretch of parts that is
+   * not cached.
+   */
   #load(
     version: StoredVersion,
     { from, to }: PartRange,
@@ -308,7 +369,10 @@ export class PackReader {
     return parts
   }
 
-  /** Adds the range to a waiting request that it touches, or else makes a new one. */
+  /**
+   * Merges a range into an adjacent request that has not been sent yet, or starts a new request if
+   * there is none.
+   */
   #joined(pack: ObjectEnvelope, version: StoredVersion, range: PartRange): Promise<ReadParts> {
     const key = partKey(version, 0)
     for (const [waiting, done] of this.#waiting) {
@@ -321,7 +385,7 @@ export class PackReader {
     }
     const request = { key, ...range }
     const send = async () => {
-      // The first chunk of a read goes at once, because somebody waits for it.
+      // The first chunk of a read is sent immediately, because a reader is waiting for it.
       await (this.#largeRequests++ > 0 ? delay(JOIN_MS) : undefined)
       return this.#large.run(() => {
         this.#waiting.delete(request)
@@ -333,7 +397,10 @@ export class PackReader {
     return done
   }
 
-  /** Several callers share the read, so none of them may abort it. */
+  /**
+   * Downloads and decrypts a range of parts. Several callers share the download, so only closing
+   * the reader aborts it.
+   */
   async #read(
     pack: ObjectEnvelope,
     version: StoredVersion,
@@ -358,7 +425,10 @@ export class PackReader {
     return Array.from({ length: to - from }, (_, at) => parts[at])
   }
 
-  /** Leaves out the parts that a truncated object lacks, because the store would fail the whole request. */
+  /**
+   * Downloads a range of encrypted parts. The range is clamped to the size of a truncated object,
+   * because the store would otherwise reject the whole request.
+   */
   async #sealedParts(
     version: StoredVersion,
     { from, to }: PartRange,
@@ -390,29 +460,38 @@ export class PackReader {
   }
 }
 
-/** Throws every error except DATA_LOSS. A vault that is away must never pass for a damaged one. */
+/**
+ * Ignores DATA_LOSS and rethrows any other error, so that an unreachable vault is never mistaken
+ * for a corrupt one.
+ */
 export function unlessDamaged(error: unknown): undefined {
   if (toDpsError(error).code !== 'DATA_LOSS') throw error
 }
 
-/** Throws every error except those about single objects. For a caller that tries again in another way. */
+/**
+ * Ignores the errors that concern a single object (DATA_LOSS and refused reads), and rethrows all
+ * others. It is meant for callers that have a fallback.
+ */
 export function unlessUnreadable(error: unknown): undefined {
   if (!isRefusal(error)) unlessDamaged(error)
 }
 
-/** The parts that must be read for a blob. */
+/** Returns the range of encrypted parts that must be downloaded to read a blob. */
 export function partsOf(position: BlobPosition): PartRange {
   const { start, length } = storedRangeOf(position)
   return partsAround(start, length)
 }
 
-/** Whether this version of a pack is too short to contain the blob. */
+/** Checks whether this version of a pack is too short to contain the blob. */
 function isCutOff(position: BlobPosition, { sizeBytes }: StoredVersion): boolean {
   const { start, length } = storedRangeOf(position)
   return sizeBytes < sealedBytesFor(start + length)
 }
 
-/** Returns the plain bytes of its pack that a blob needs: its own, or all of its frame if that is compressed. */
+/**
+ * Returns the range of a pack's plaintext that is needed to read a blob: the blob's own bytes, or
+ * its whole frame if that is compressed.
+ */
 function storedRangeOf(position: BlobPosition): { start: number; length: number } {
   const { frameOffset, frameStoredBytes, framePlainBytes, offset, sizeBytes } = position
   return framePlainBytes === 0
@@ -433,7 +512,7 @@ function verified({ name }: ObjectEnvelope, bytes: Buffer, digest: Digest): Buff
   return bytes
 }
 
-/** A range of a pack, out of the parts around it. */
+/** Extracts a byte range of a pack from the parts that cover it. */
 function cut(name: string, parts: Parts, start: number, length: number): Buffer {
   if (parts.includes(undefined)) throw damagedObject(name)
   const [first = Buffer.alloc(0), ...others] = parts as Buffer[]
@@ -446,7 +525,10 @@ function joined(name: string, parts: Parts): Buffer {
   return parts.length === 1 ? parts[0]! : Buffer.concat(parts as Buffer[])
 }
 
-/** A cache whose callers share running loads. It keeps no failures, and nothing while it is idle. */
+/**
+ * An LRU cache in which concurrent callers share one load. Failed loads are not cached, and entries
+ * expire so that an idle cache uses no memory.
+ */
 class SharedLoads<T> {
   readonly #cache: LRUCache<string, Promise<T>>
 

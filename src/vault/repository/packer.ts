@@ -1,4 +1,6 @@
-/** Collects blobs into packs and uploads them. Compression, encryption and uploads overlap. */
+/**
+ * Collects blobs into packs and uploads them. Compression, encryption and uploads run concurrently.
+ */
 import { freeEach, isMemoryTight, Limit } from '../../base/index.js'
 import type { HistoryKey } from '../../chain/index.js'
 import { type Digest, digestKey, sha256 } from '../../content/index.js'
@@ -20,41 +22,59 @@ import type { NewObject, ObjectPutOptions } from '../stores/store.js'
 import type { Repository } from './repository.js'
 
 export const PACK_BYTES = 16 * 2 ** 20
-/** Leaves room for the heads of the frames, so that a full pack is not padded to the next step. */
+/**
+ * Size at which a pack is considered full. It leaves space for the frame headers, so that a full
+ * pack is not padded to the next size step.
+ */
 const FILLED_BYTES = PACK_BYTES - 2 ** 16
-/** A backup has about three packs in memory, so they are smaller if memory is tight. */
+/**
+ * Size at which a pack is considered full when memory is tight. A backup keeps about three packs in
+ * memory.
+ */
 const TIGHT_FILLED_BYTES = PACK_BYTES / 4 - 2 ** 16
-/** Limits the memory for the table of a pack with tiny blobs. */
+/** Maximum number of blobs in a pack. It limits the size of the table if the blobs are tiny. */
 const PACK_BLOBS_MAX = 32_768
-/** Smaller blobs share a frame, because they compress better together. */
+/**
+ * Target size of a frame, in bytes. Smaller blobs are grouped into one frame, because they compress
+ * better together.
+ */
 const FRAME_BYTES = 256 * 1024
 const FRAMES_AT_ONCE = 4
 const UPLOADS_AT_ONCE = 2
-/** For {@link Packer.urgentTwin}: two packs on the line, and the next ones ready. */
+/**
+ * Upload concurrency of {@link Packer.urgentTwin}: two packs are being sent while the next two are
+ * ready.
+ */
 const URGENT_UPLOADS_AT_ONCE = 4
 const URGENT_PUTS_AT_ONCE = 2
 
 type SealedPack = Awaited<ReturnType<typeof sealObject>>
 
-/** The pack of one kind that is being filled. */
+/** A pack that is still being filled. There is one for each kind of pack. */
 class OpenPack {
-  /** Blobs of the next frame. */
+  /** The blobs that will go into the next frame. */
   loose: NewBlob[] = []
   looseBytes = 0
   readonly encoding: Promise<EncodedFrame>[] = []
   frames: EncodedFrame[] = []
   sizeBytes = 0
   blobs = 0
-  /** The blobs that were added, until the index has them. */
+  /** The digest keys of the blobs that have been added, but are not in the index yet. */
   readonly pending = new Set<string>()
 }
 
-/** Calls must not overlap. Each may throw the error of an earlier upload. */
+/**
+ * Writes blobs to a vault by packing, encrypting and uploading them. Calls must not overlap, and
+ * any call may throw the error of an earlier upload.
+ */
 export class Packer {
   uploadedBytes = 0
-  /** The names of the new packs. */
+  /** The names of the packs that this packer has uploaded. */
   readonly uploaded = new Set<string>()
-  /** The names of the packs because of which {@link has} was true, unless all packs were listed. */
+  /**
+   * The names of the existing packs that {@link has} relied on. They are recorded only if the last
+   * listing didn't cover all packs.
+   */
   readonly reliedOn = new Set<string>()
   readonly #repository: Repository
   readonly #key: HistoryKey
@@ -64,10 +84,18 @@ export class Packer {
   readonly #uploads: Promise<void>[] = []
   readonly #filledBytes = isMemoryTight() ? TIGHT_FILLED_BYTES : FILLED_BYTES
   #uploadsMax = UPLOADS_AT_ONCE
-  /** Without it, objects share the one place on the line that the repository has. */
+  /**
+   * This packer's own limit on concurrent uploads. If it is undefined, the packer shares the
+   * repository's single upload slot.
+   */
   #line: Limit | undefined
 
-  /** @param options.hasHeads writes packs that can be read without their end, which needs feature level 2 */
+  /**
+   * Creates a packer that encrypts its packs with `key`.
+   *
+   * @param options.hasHeads if true, each pack gets a second copy of its table at the start, so
+   *   that it is readable without its end. Requires feature level 2.
+   */
   constructor(
     repository: Repository,
     key: HistoryKey,
@@ -80,7 +108,10 @@ export class Packer {
     this.#putOptions = putOptions
   }
 
-  /** Another packer with the same key, whose uploads overlap. So the line is also busy while the store acknowledges one. */
+  /**
+   * Creates a second packer with the same key that runs several uploads concurrently. This keeps
+   * the connection busy while the store acknowledges an upload.
+   */
   urgentTwin(): Packer {
     const twin = new Packer(this.#repository, this.#key, this.#putOptions, {
       hasHeads: this.#hasHeads,
@@ -90,25 +121,32 @@ export class Packer {
     return twin
   }
 
-  /** Whether the vault has the blob, or will have it after {@link flush}. */
+  /** Checks whether the vault already has a blob, or will have it after {@link flush}. */
   has(kind: PackKind, digest: Digest): boolean {
     if (this.#open[kind].pending.has(digestKey(digest))) return true
     const repository = this.#repository
     return repository.has(kind, digest, repository.isAllListed ? undefined : this.reliedOn)
   }
 
-  /** Adds a blob, even if the vault has it. The caller must not change the bytes afterwards. */
+  /**
+   * Adds a blob to the current pack, even if the vault already has it. The caller must not modify
+   * the bytes afterwards.
+   */
   async add(kind: PackKind, { digest, bytes }: NewBlob): Promise<void> {
     const pack = this.#open[kind]
     if (pack.pending.has(digestKey(digest))) return
     pack.pending.add(digestKey(digest))
     if (pack.looseBytes + bytes.length > FRAME_BYTES) await this.#endFrame(kind, FRAMES_AT_ONCE)
-    // The digest may be a view on a large manifest. A copy from Buffer's pool would keep its neighbours in memory too.
+    // Copy the digest, because it may be a view into a large manifest. A copy from Buffer's pool
+    // would also keep its neighbors in memory.
     pack.loose.push({ digest: new Uint8Array(digest), bytes })
     pack.looseBytes += bytes.length + BLOB_ROW_BYTES
   }
 
-  /** Begins to upload the blobs that were added so far. `arrived` resolves when they are durable. More may be added meanwhile. */
+  /**
+   * Starts uploading all blobs that have been added so far. `arrived` resolves once they are
+   * durable. More blobs may be added in the meantime.
+   */
   async send(): Promise<{ arrived: Promise<unknown> }> {
     for (const kind of PACK_KINDS) {
       await this.#endFrame(kind, 0)
@@ -117,7 +155,10 @@ export class Packer {
     return { arrived: observed(Promise.all(this.#uploads)) }
   }
 
-  /** Resolves when all blobs are durable in the vault. After a failure, those that have not arrived are forgotten. */
+  /**
+   * Uploads all added blobs, and waits until they are durable in the vault. After a failure, the
+   * blobs that were not uploaded are discarded.
+   */
   async flush(): Promise<void> {
     try {
       await (await this.send()).arrived
@@ -128,12 +169,15 @@ export class Packer {
     }
   }
 
-  /** Resolves when no upload runs any more, also after a failure. */
+  /** Waits until all uploads have finished, whether they succeeded or failed. */
   async settled(): Promise<void> {
     await Promise.allSettled(this.#uploads)
   }
 
-  /** Makes a snapshot or a catalog. Call {@link flush} before you put it. */
+  /**
+   * Encodes and encrypts a snapshot or a catalog. Call {@link flush} before uploading it, so that
+   * the blobs that it refers to are durable.
+   */
   seal(
     folder: 'snapshots' | 'catalogs',
     fields: SnapshotFields | CatalogFields,
@@ -141,6 +185,7 @@ export class Packer {
     return sealBlob(folder, this.#key, Buffer.from(JSON.stringify(fields)))
   }
 
+  /** Uploads an encrypted object, and adds its size to `uploadedBytes`. */
   async put(object: NewObject): Promise<void> {
     await this.#repository.put(object, this.#putOptions(), this.#line)
     this.uploadedBytes += object.sizeBytes
@@ -173,7 +218,8 @@ export class Packer {
     const { plain, table } = encodePack(kind, frames, {
       headKey: this.#hasHeads ? this.#key : undefined,
     })
-    // The upload doesn't refer to the plain bytes, so they are freed once they are sealed.
+    // The upload keeps no reference to the plaintext, so that can be freed as soon as it is
+    // encrypted.
     this.#uploads.push(observed(this.#upload(table, this.#sealCopies(kind, plain))))
   }
 
@@ -194,7 +240,7 @@ export class Packer {
   }
 }
 
-/** Makes an object with one blob. */
+/** Creates an encrypted object that contains a single blob. */
 export async function sealBlob(
   folder: 'snapshots' | 'catalogs',
   key: HistoryKey,
@@ -204,7 +250,10 @@ export async function sealBlob(
   return (await sealObject(folder, key, encodePack('tree', [frame]).plain)).object
 }
 
-/** Its error is thrown when it is awaited, which may be much later. */
+/**
+ * Prevents an unhandled rejection for a promise that may not be awaited until much later. Awaiting
+ * it still throws its error.
+ */
 function observed<T>(promise: Promise<T>): Promise<T> {
   promise.catch(() => {})
   return promise

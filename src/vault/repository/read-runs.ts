@@ -1,4 +1,7 @@
-/** Reads many blobs with few requests. Blobs that follow each other in a pack form a run, which is one range. */
+/**
+ * Reads many blobs with few requests. Blobs that are close together in a pack form a run, which is
+ * downloaded as one range.
+ */
 import { type AbortOptions, freeMemory, readAhead } from '../../base/index.js'
 import { type Digest, digestHex } from '../../content/index.js'
 import { PART_BYTES } from '../format/envelope.js'
@@ -7,43 +10,61 @@ import type { BlobCopy } from './blob-index.js'
 import { type PackReader, partsOf, unlessUnreadable } from './pack-reader.js'
 import type { RunThreads } from './run-threads.js'
 
-/** An item without a digest is only passed on. */
+/** A request for a blob. An item without a digest is passed through without reading anything. */
 export interface WantedBlob {
   digest?: Digest | undefined
 }
 
 export interface RunOptions extends AbortOptions {
-  /** With them, the bytes of an item are only valid until the caller asks for the next one. */
+  /**
+   * Worker threads that decrypt and verify the blobs. If they are used, an item's bytes are valid
+   * only until the caller requests the next item.
+   */
   threads?: RunThreads | undefined
-  /** The same without threads. It saves full garbage collections. */
+  /**
+   * Frees each item's bytes once the caller moves on, as with `threads`. This avoids full garbage
+   * collections.
+   */
   freesBytes?: boolean
 }
 
 interface Run<T> {
   items: { item: T; copy: BlobCopy | undefined }[]
-  /** The size of the compressed frames when they are decompressed. */
+  /** The total decompressed size of the run's compressed frames, in bytes. */
   plainBytes: number
-  /** The numbers of the parts. `skipped` counts those between the blobs, which nobody needs. */
+  /** The range of parts to download. `skipped` counts the unneeded parts between the blobs. */
   range?: { pack: BlobCopy['pack']; from: number; to: number; skipped: number }
 }
 
-/** Four runs cover a full pack, although each ends with a whole blob. */
+/**
+ * Maximum size of a run, in bytes. It is chosen so that four runs cover a full pack, even though
+ * each run must end at a blob boundary.
+ */
 const RUN_BYTES = 4.5 * 2 ** 20
-/** Decompressed frames may take this multiple of the limits for runs, and for those that are ahead. */
+/**
+ * The factor by which decompressed data may exceed the size limits for a run and for the
+ * read-ahead.
+ */
 const PLAIN_FACTOR = 4
 const RUN_ITEMS = 4096
-/** To save requests, this share of a run may be parts that nobody needs. */
+/**
+ * Maximum fraction of a run that may consist of unneeded parts, which are downloaded to save
+ * requests.
+ */
 const SKIPPED_SHARE = 0.2
-/** A restore that is killed must download about this much again. */
+/** Maximum read-ahead, in bytes. A restore that is killed has to download about this much again. */
 const AHEAD_BYTES = 13 * 2 ** 20
-/** What a request costs, as bytes. It limits the number of short runs that are ahead. */
+/**
+ * The minimum cost of a request, expressed in bytes. It limits how many short runs are read ahead.
+ */
 const REQUEST_BYTES = 2 ** 20
 
 /**
- * Yields each item with its verified bytes, in the given order. The bytes are undefined if this one attempt has found
- * them missing, damaged or refused. Don't change them: items may share them.
+ * Yields each item with its verified bytes, in input order. Each blob is tried only once, and its
+ * bytes are undefined if it was missing, corrupt or refused. The caller must not modify the bytes,
+ * because items may share them.
  *
- * @throws the errors of a store that is away
+ * @throws the store's error if the store is unreachable
  */
 export async function* readRuns<T extends WantedBlob>(
   reader: PackReader,
@@ -102,7 +123,9 @@ async function* runsOf<T extends WantedBlob>(
   yield run
 }
 
-/** Undefined if the blob must begin another run. */
+/**
+ * Extends the range of a run to cover a blob. Returns undefined if the blob must start a new run.
+ */
 function widened(range: Run<unknown>['range'], copy: BlobCopy): Run<unknown>['range'] {
   const own = partsOf(copy)
   if (range === undefined) return { pack: copy.pack, ...own, skipped: 0 }

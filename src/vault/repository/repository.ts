@@ -1,4 +1,25 @@
-/** The objects of one vault, as blobs and snapshots. It knows nothing of a cluster, so an empty machine can use it too. */
+/**
+ * Presents the objects of one vault as blobs, snapshots and catalogs. It doesn't depend on a
+ * cluster, so a restore on an empty machine uses the same code as the vault's writer.
+ *
+ * The vault has no index objects. Instead, `refresh` lists the packs and reads the tables of new
+ * ones into a local `BlobIndex`, which is only a cache. Listing a large vault is expensive, so a
+ * brief refresh lists just one of the 256 pack folders, a different one each time, and falls back
+ * to a full listing if that shows a change. Callers that relied on packs after a brief refresh use
+ * `confirm` to check that they still exist.
+ *
+ * The repository tracks which packs can be trusted:
+ *
+ * - A retired pack is waiting for deletion, and is treated as absent.
+ * - A corrupt pack, or one that a delayed request may still delete, is unreliable. Reads still try
+ *   it, but its blobs don't count as stored, so the next backup uploads them again.
+ * - An object that the store refuses to send is a blind spot. It is never treated as lost, and
+ *   while one exists, a read of a missing blob fails with READ_REFUSED instead of DATA_LOSS.
+ *
+ * Every pack that vanishes or turns out to be corrupt increments `losses` and invalidates the
+ * results of earlier surveys. Tasks compare this counter before they delete anything. Listings and
+ * retirements are serialized, so that a listing can't mistake a newly retired pack for a lost one.
+ */
 import {
   type AbortOptions,
   DpsError,
@@ -36,12 +57,19 @@ export interface RepositoryComponents
   extends VaultObjectsComponents,
     Pick<PackReaderComponents, 'keyOf'> {
   index: BlobIndex
-  /** The names of the objects that wait for their deletion. They count as absent. @default none */
+  /**
+   * Returns the names of the objects that are queued for deletion, which are treated as absent.
+   *
+   * @default none
+   */
   retired?(): Promise<readonly string[]>
 }
 
 export interface BlobReadOptions extends AbortOptions {
-  /** For a walk through many pages or manifests: keeps their frames on the disk until {@link Repository.dropTemporary}. */
+  /**
+   * Caches the frames of tree packs on disk until {@link Repository.dropTemporary} is called. Use
+   * it when traversing many pages or manifests.
+   */
   keeps?: boolean
 }
 
@@ -54,37 +82,64 @@ interface RefreshOptions extends AbortOptions {
 }
 
 const PAGES_AT_ONCE = 64
-/** Up to this many packs, one request lists them all. */
+/**
+ * Number of packs up to which a single request lists them all, so that a brief refresh would save
+ * nothing.
+ */
 const FEW_PACKS = 1000
-/** The folders over which the packs are spread. */
+/** Number of subfolders over which the packs are spread. */
 const SHARDS = 256
-/** If the first folder has more packs, the folders are listed one by one. That limits the memory. */
+/**
+ * If the first subfolder has more packs than this, the subfolders are listed one at a time to limit
+ * memory use.
+ */
 const SHARD_PACKS_MAX = 32
 
+/**
+ * Reads the blobs, snapshots and catalogs of one vault, and keeps the local index in sync with the
+ * store.
+ */
 export class Repository extends VaultObjects {
   readonly index: BlobIndex
   readonly reader: PackReader
-  /** Packs in which wrong bytes were found. Their blobs are still tried, but count as absent for new snapshots. */
+  /**
+   * The names of the packs in which corruption was found. Reads still try their blobs, but new
+   * snapshots treat those blobs as absent.
+   */
   readonly damaged = new Set<string>()
-  /** Those of them whose table can't be read. An empty machine finds none of their blobs, although the index may. */
+  /**
+   * The corrupt packs whose tables can't be read. A restore on an empty machine would find none of
+   * their blobs, even if the local index lists them.
+   */
   readonly tableless = new Set<string>()
-  /** The catalogs that could be read, by their names. */
+  /** The catalogs that could be read, keyed by name. */
   readonly catalogs = new Map<string, Catalog>()
-  /** Grows whenever packs vanish or turn out to be damaged. */
+  /** A counter that increases whenever packs vanish or are found to be corrupt. */
   losses = 0
-  /** Whether the last {@link refresh} has listed all packs. Otherwise they are as the index remembers them. */
+  /**
+   * True if the last {@link refresh} listed all packs. Otherwise the list of packs comes from the
+   * index.
+   */
   isAllListed = false
   readonly #releaseListeners = new Set<ReleaseListener>()
-  /** False until the first {@link refresh}. Until then, a failed read may only mean that the index is out of date. */
+  /**
+   * False until the first {@link refresh}. Before that, a failed read may only mean that the index
+   * is stale.
+   */
   #isRefreshed = false
   #kept: KeptFrames | undefined
   readonly #location: string
   readonly #retired: RepositoryComponents['retired']
-  /** Packs that a cluster has begun to delete. Its requests may arrive after a take-over, or after the packs were reinstated. */
+  /**
+   * The packs that some cluster has started to delete. Its delete requests may still arrive after a
+   * take-over, or after the packs were reinstated.
+   */
   readonly #doomed = new Set<string>()
   readonly #refreshing = new SerialQueue()
 
-  /** Closing the repository closes the store and the index. */
+  /**
+   * Creates a repository that takes ownership of the store and the index. Closing it closes both.
+   */
   constructor(components: RepositoryComponents) {
     super(components)
     this.index = components.index
@@ -97,7 +152,10 @@ export class Repository extends VaultObjects {
     })
   }
 
-  /** Lists the catalogs, and reads the new ones. Call it before other listings, which are checked against them. */
+  /**
+   * Lists the catalogs, and reads any new ones. Call it before listing other folders, because those
+   * listings are checked against the catalogs.
+   */
   readCatalogs({ isFull = false, ...options }: AbortOptions & { isFull?: boolean }): Promise<void> {
     return this.#refreshing.run(async () => {
       await this.#hideRetired()
@@ -108,7 +166,7 @@ export class Repository extends VaultObjects {
         if (await this.#isDamaged(name, this.readCatalog(name, options))) this.catalogs.delete(name)
       }
       await forEach(unread, read)
-      // Catalogs also name each other.
+      // Catalogs also refer to each other, so list them again after reading new ones.
       const names =
         unread.length > 0 ? await this.list('catalogs', options) : this.names('catalogs')
       await forEach(
@@ -120,7 +178,10 @@ export class Repository extends VaultObjects {
     })
   }
 
-  /** Like {@link readCatalogs}, for a caller that deletes nothing. A lock may keep a thousand older ones. */
+  /**
+   * Reads only the most recent catalogs, which is enough for a caller that deletes nothing. Object
+   * Lock may be keeping a thousand older ones, all of which {@link readCatalogs} would read.
+   */
   async readNewestCatalogs(options: AbortOptions): Promise<void> {
     const storedAtMs = (name: string) => this.versionsOf(name)[0]!.storedAtMs
     await this.list('catalogs', options)
@@ -131,7 +192,12 @@ export class Repository extends VaultObjects {
     })
   }
 
-  /** @throws DATA_LOSS, and the errors of the store */
+  /**
+   * Reads one catalog, and records which objects it lists and which packs it announces for
+   * deletion.
+   *
+   * @throws DATA_LOSS if the catalog is missing or corrupt, and any error from the store
+   */
   async readCatalog(name: string, options: AbortOptions): Promise<void> {
     const catalog = decodeCatalog(name, await this.reader.onlyBlob(name, options))
     this.catalogs.set(name, catalog)
@@ -139,7 +205,10 @@ export class Repository extends VaultObjects {
     for (const pack of catalog.deleting) if (!this.hidden.has(pack)) this.#doomed.add(pack)
   }
 
-  /** Waits for the read of an object. One that the store refuses becomes a blind spot, and is not damaged. */
+  /**
+   * Waits for the read of an object, and returns whether the object is corrupt or missing. A
+   * refused read is recorded as a blind spot instead.
+   */
   async #isDamaged(name: string, reading: Promise<unknown>): Promise<boolean> {
     try {
       const isDamaged = (await reading.then(() => false, unlessDamaged)) ?? true
@@ -157,7 +226,7 @@ export class Repository extends VaultObjects {
     this.expect([...retired].filter((name) => !this.hidden.has(name)))
     for (const name of this.hidden) {
       if (retired.has(name)) continue
-      // It was reinstated, or another member has deleted it.
+      // The object was either reinstated or deleted by another member.
       this.hidden.delete(name)
       if (this.versionsOf(name).length > 0) this.#doomed.add(name)
     }
@@ -168,11 +237,13 @@ export class Repository extends VaultObjects {
   }
 
   /**
-   * Lists the packs, and reads the tables of those that the index lacks.
+   * Lists the packs, and reads the tables of those that are not in the index.
    *
-   * @param options.isFull reads all tables, as a restore on an empty machine does
-   * @param options.isBrief lists only one folder of a large vault, each time another, unless that shows a change
-   * @param options.pass is awaited between two folders. Until the end, a brief refresh trusts the index as before
+   * @param options.isFull reads all tables again, as a restore on an empty machine would
+   * @param options.isBrief in a large vault, lists only one subfolder, a different one each time,
+   *   unless that reveals a change
+   * @param options.pass called between subfolders, so that other tasks can run. Until the listing
+   *   has finished, their brief refreshes continue to trust the index.
    */
   async refresh({ isBrief = false, ...options }: RefreshOptions): Promise<void> {
     const isKnown = await this.#refreshing.run(async () => {
@@ -217,7 +288,11 @@ export class Repository extends VaultObjects {
     this.isAllListed = true
   }
 
-  /** @returns false if the listing may be incomplete */
+  /**
+   * Refreshes the index for the packs whose names start with `prefix`.
+   *
+   * @returns false if the listing may be incomplete
+   */
   async #refreshBelow(prefix: string, isFull: boolean, options: AbortOptions): Promise<boolean> {
     const { index, reader } = this
     const indexed = await index.indexedPacks(prefix)
@@ -248,11 +323,12 @@ export class Repository extends VaultObjects {
         this.tableless.add(name)
         await this.noteDamaged(name)
       } else if (this.blindSpots.has(name)) {
-        // Ends the attempt if the store refuses all objects.
+        // Abort if the store is refusing all objects.
         await this.checkInPlace(options)
       } else {
         const { envelope, table, isSalvaged } = await reading
-        // First, so that no backup relies on the pack in between.
+        // Record the corruption before indexing the pack, so that no backup relies on it in
+        // between.
         if (isSalvaged) await this.noteDamaged(name)
         this.tableless.delete(name)
         await index.add({ ...envelope, ...(isSalvaged && { isSalvaged }) }, table)
@@ -261,7 +337,10 @@ export class Repository extends VaultObjects {
     return blindSpot === undefined
   }
 
-  /** Asks the store for packs that the last {@link refresh} may not have listed. If one is gone or cut, {@link losses} grows. */
+  /**
+   * Checks that these packs still exist, in case the last {@link refresh} didn't list them. If one
+   * is missing or truncated, {@link losses} increases.
+   */
   async confirm(packs: ReadonlySet<string>, options: AbortOptions): Promise<void> {
     if (this.isAllListed) return
     let isConfirmed = packs.size <= SHARDS
@@ -273,54 +352,72 @@ export class Repository extends VaultObjects {
     if (!isConfirmed) await this.refresh(options)
   }
 
+  /** Marks a pack as corrupt, which counts as a new loss unless it was already marked. */
   async noteDamaged(name: string): Promise<void> {
     if (this.damaged.has(name)) return
     this.damaged.add(name)
     await this.noteLoss()
   }
 
-  /** Ends the trust in all earlier surveys. */
+  /** Records that data was lost, which invalidates the results of all earlier surveys. */
   async noteLoss(): Promise<void> {
     this.losses++
     await this.index.setNote('reviewed', undefined)
     await this.index.setNote('verified', undefined)
   }
 
-  /** Calls a listener for each file that any task is about to make cold. @returns a function that ends the subscription */
+  /**
+   * Registers a listener that is called for each file that any task is about to make cold.
+   *
+   * @returns a function that unregisters the listener
+   */
   onRelease(listener: ReleaseListener): () => void {
     this.#releaseListeners.add(listener)
     return () => this.#releaseListeners.delete(listener)
   }
 
-  /** Notifies the listeners of {@link onRelease}. */
+  /** Notifies the listeners of {@link onRelease} that a file is about to become cold. */
   async announceRelease(fileId: Uint8Array): Promise<void> {
     for (const listener of this.#releaseListeners) await listener(fileId)
   }
 
-  /** False for a pack that is damaged, or that a late request may still delete. */
+  /**
+   * Checks whether a pack can be relied on. Returns false if it is corrupt, or if a delayed request
+   * may still delete it.
+   */
   isReliable(name: string): boolean {
     return !this.damaged.has(name) && !this.#doomed.has(name)
   }
 
-  /** The packs that are in use although a late request may delete them. */
+  /**
+   * Returns the sorted names of the packs that are in use, although a delayed request may still
+   * delete them.
+   */
   doomedPacks(): string[] {
     return [...this.#doomed].filter((name) => this.index.pack(name)).sort()
   }
 
-  /** Those in reliable packs are first. */
+  /** Returns all known copies of a blob, with those in reliable packs first. */
   copiesOf(digest: Digest): BlobCopy[] {
     const rank = ({ pack }: BlobCopy) => Number(!this.isReliable(pack.name))
     return this.index.copiesOf(digest).sort((a, b) => rank(a) - rank(b))
   }
 
-  /** Whether a new snapshot may refer to the blob. @param packs gets the names of the packs that have it */
+  /**
+   * Checks whether a blob has enough copies in reliable packs for a new snapshot to refer to it.
+   *
+   * @param packs a set to which the names of those packs are added
+   */
   has(kind: PackKind, digest: Digest, packs?: Set<string>): boolean {
     const sound = this.index.copiesOf(digest).filter(({ pack }) => this.isReliable(pack.name))
     for (const { pack } of sound) packs?.add(pack.name)
     return sound.length >= PACK_COPIES[kind]
   }
 
-  /** A text by which blobs sort as they were uploaded. Blobs that the vault lacks come first. */
+  /**
+   * Returns a sort key that orders blobs by upload time and position in their pack. Blobs that are
+   * not in the vault sort first.
+   */
   placeOf(digest: Digest): string {
     const [copy] = this.copiesOf(digest)
     const storedAtMs = copy && this.versionsOf(copy.pack.name)[0]?.storedAtMs
@@ -329,8 +426,9 @@ export class Repository extends VaultObjects {
   }
 
   /**
-   * Reads blobs that are sorted by {@link placeOf}, each about once and with few requests. See {@link readRuns}. It notes
-   * no damage: use {@link read} for a blob that it has not got.
+   * Reads blobs that are sorted by {@link placeOf}, using few requests and downloading each blob
+   * about once. See {@link readRuns}. It doesn't record corruption, so retry any blob that it fails
+   * to return with {@link read}.
    */
   readSorted<T extends WantedBlob>(
     wanted: AsyncIterable<T> | Iterable<T>,
@@ -340,9 +438,11 @@ export class Repository extends VaultObjects {
   }
 
   /**
-   * Returns the first copy with the right hash.
+   * Reads a blob, trying each of its copies until one matches the digest.
    *
-   * @throws DATA_LOSS if there is none, READ_REFUSED if the store may withhold one, and the other errors of the store
+   * @throws DATA_LOSS if no copy is intact
+   * @throws READ_REFUSED if the store may be withholding a copy
+   * @throws any other error from the store
    */
   async read(digest: Digest, options: BlobReadOptions = {}): Promise<Buffer> {
     const copies = this.copiesOf(digest)
@@ -362,7 +462,10 @@ export class Repository extends VaultObjects {
     throw new DpsError('DATA_LOSS', `${what} is missing or damaged in the vault`)
   }
 
-  /** Returns undefined if this copy of the blob is lost. A pack counts as damaged even if the blob could be salvaged. */
+  /**
+   * Reads one specific copy of a blob, or returns undefined if that copy is lost. If the read finds
+   * corruption, the pack is marked as corrupt even if the blob can be salvaged.
+   */
   async readCopy(
     copy: BlobCopy,
     digest: Digest,
@@ -376,30 +479,41 @@ export class Repository extends VaultObjects {
       if (kept !== undefined) return kept
     }
     const bytes = await this.reader.blob(pack, copy, digest, options).catch(unlessDamaged)
-    // A prune may have deleted the pack during the read.
+    // Don't report corruption if the index may be stale, or if a prune deleted the pack during the
+    // read.
     if (bytes !== undefined || !this.#isRefreshed || !this.index.pack(pack.name)) return bytes
     await this.noteDamaged(pack.name)
     return this.reader.salvageBlob(pack, copy, digest, options).catch(unlessDamaged)
   }
 
-  /** Frees what tasks have kept on the disk. @param tables only these */
+  /**
+   * Deletes the temporary data that tasks have stored on the local disk.
+   *
+   * @param tables if given, only these scratch tables are deleted
+   */
   async dropTemporary(tables?: readonly Pick<ScratchTable<unknown>, 'drop'>[]): Promise<void> {
     this.#kept = undefined
     if (tables === undefined) await this.index.dropTemporary()
     else for (const table of tables) await table.drop()
   }
 
-  /** All bytes of an object. Undefined if it is missing, or its hash is not its name. */
+  /**
+   * Downloads a whole object. Returns undefined if it is missing, or doesn't match the hash in its
+   * name.
+   */
   readWhole(name: string, options: AbortOptions): Promise<Buffer | undefined> {
     const bytesMax = isObjectName('keys', name) ? KEY_OBJECT_BYTES_MAX : DECODED_BYTES_MAX
     return this.reader.whole(name, bytesMax, options).catch(unlessDamaged)
   }
 
   /**
-   * Reads the snapshots of the last listing. The oldest is first. `unreadable` has the names of the damaged ones.
+   * Reads all snapshots in the last listing, and returns them oldest first. `unreadable` has the
+   * names of those that could not be decoded.
    *
-   * @param options.onRefusal without it, a snapshot that the store refuses ends the call
-   * @param options.onNewer without it, a snapshot of a newer program ends the call: it may need unknown objects
+   * @param options.onRefusal called if the store refuses to send a snapshot. By default, the error
+   *   is thrown.
+   * @param options.onNewer called if a snapshot was written by a newer version. By default, the
+   *   error is thrown, because that snapshot may depend on unknown objects.
    */
   async snapshots({
     onRefusal,
@@ -434,13 +548,21 @@ export class Repository extends VaultObjects {
     return { snapshots: snapshots.sort(compareSnapshots), unreadable }
   }
 
-  /** @throws DATA_LOSS, and the errors of the store */
+  /**
+   * Reads and decodes one snapshot.
+   *
+   * @throws DATA_LOSS if the snapshot is missing or corrupt, and any error from the store
+   */
   async snapshot(name: string, options: AbortOptions): Promise<VaultSnapshot> {
     const bytes = await this.reader.onlyBlob(name, options)
     return decodeSnapshot(this.versionsOf(name)[0]!, bytes)
   }
 
-  /** All blocks up to that of the snapshot, with their signatures. @throws DATA_LOSS */
+  /**
+   * Returns all signed history blocks, from the first one up to the snapshot's own.
+   *
+   * @throws DATA_LOSS if part of the chain is missing or corrupt
+   */
   async chainOf({ chain, blocks }: VaultSnapshot, options: AbortOptions): Promise<string[]> {
     const notes: string[] = []
     for (const digest of chain)
@@ -451,9 +573,10 @@ export class Repository extends VaultObjects {
   }
 
   /**
-   * From now on these objects count as absent.
+   * Retires objects, so that they are treated as absent from now on.
    *
-   * @param retire records that in the state. No listing comes in between, which would take them for lost
+   * @param retire records the retirement in the replicated state. No listing can run concurrently,
+   *   because it would mistake the objects for lost ones.
    */
   hide(names: readonly string[], retire: () => Promise<void>): Promise<void> {
     return this.#refreshing.run(async () => {
@@ -468,6 +591,7 @@ export class Repository extends VaultObjects {
     })
   }
 
+  /** Closes the reader, the store and the index. */
   async close(): Promise<void> {
     this.reader.close()
     this.store.close()
@@ -479,7 +603,7 @@ function shardPrefix(shard: number): string {
   return `packs/${shard.toString(16).padStart(2, '0')}/`
 }
 
-/** Several at once. It ends at the first failure. */
+/** Calls `read` for each name, several at a time, and stops at the first failure. */
 async function forEach(
   names: readonly string[],
   read: (name: string) => Promise<void>,
@@ -488,10 +612,10 @@ async function forEach(
 }
 
 /**
- * Yields the pages of a tree in batches, from the root down.
+ * Yields the pages of a tree in batches, starting at the root.
  *
- * @param load returns undefined for a page that is lost. The pages below it are left out too
- * @param isKnown true for pages that need no visit, nor do those below them
+ * @param load returns a page, or undefined if it is lost. The subtree below a lost page is skipped.
+ * @param isKnown returns true for a page that should be skipped together with its subtree
  */
 export async function* treePages(
   root: PageName,
@@ -510,7 +634,7 @@ export async function* treePages(
       }
     }
     yield pages
-    // Local pages are read synchronously.
+    // Yield to the event loop, because local pages are read synchronously.
     await new Promise((next) => setImmediate(next))
   }
 }

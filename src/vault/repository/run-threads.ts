@@ -1,24 +1,39 @@
-/** Threads that decrypt, decompress and hash for a restore, while the main thread receives and writes. */
+/**
+ * Worker threads that decrypt, decompress and hash data during a restore, while the main thread
+ * downloads and writes it.
+ */
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import { Worker } from 'node:worker_threads'
 import { buffersOf, type OpenedRun, openRun, type SealedRun } from '../format/run.js'
 
-/** No more runs are ahead of the one that is being written. */
+/**
+ * Maximum number of worker threads. More would be idle, because only this many runs are read ahead
+ * of the one being written.
+ */
 const THREADS_MAX = 3
-/** Starting a thread costs more than a restore of a few small files. */
+/**
+ * Minimum size of a run for which a new thread is started. Starting a thread takes longer than
+ * restoring a few small files.
+ */
 const FIRST_RUN_BYTES_MIN = 2 ** 20
 
 interface Thread {
   worker: Worker
-  /** The oldest first. */
+  /** The callbacks of the runs that were sent to this thread, oldest first. */
   waiting: ((blobs: OpenedRun) => void)[]
 }
 
-/** A thread starts when the others are busy. The owner must call {@link close}. */
+/**
+ * A pool of worker threads that decode downloaded ranges of packs. It starts another thread only
+ * when all existing ones are busy. The owner must call {@link close}.
+ */
 export class RunThreads {
   readonly #path: string
-  /** One for each core, because the main thread is idle while compressed frames are opened. */
+  /**
+   * The thread limit. It allows one thread per core, because the main thread is idle while frames
+   * are being decompressed.
+   */
   readonly #threadsMax =
     availableParallelism() > 1 ? Math.min(THREADS_MAX, availableParallelism()) : 0
   readonly #threads: Thread[] = []
@@ -26,15 +41,20 @@ export class RunThreads {
   #isEnded = false
 
   /**
-   * @param builtFolder the folder `dist` of this package
-   * @param onFailure called once if a thread fails. From then on, the main thread does the work
+   * Creates an empty pool.
+   *
+   * @param builtFolder this package's `dist` folder
+   * @param onFailure called once if a thread fails. After that, the main thread does all the work.
    */
   constructor(builtFolder: string, onFailure: (reason: string) => void) {
     this.#onFailure = onFailure
     this.#path = join(builtFolder, 'run-worker.js')
   }
 
-  /** Like {@link openRun}. The memory of `sealed` moves to the thread. If a thread fails, the result has no blobs. */
+  /**
+   * Runs {@link openRun} on a worker thread, if one is available. The memory of `sealed` is
+   * transferred to that thread. If a thread fails, the result is empty.
+   */
   async open(run: SealedRun): Promise<OpenedRun> {
     if (this.#isEnded) return openRun(run)
     const threads = this.#threads
@@ -49,13 +69,14 @@ export class RunThreads {
     })
   }
 
+  /** Terminates all threads. Pending runs resolve with an empty result. */
   async close(): Promise<void> {
     this.#end()
     await Promise.all(this.#threads.map(({ worker }) => worker.terminate()))
   }
 
   #start(): Thread {
-    // Loaders and preloaded modules of the parent would delay the start.
+    // Don't inherit the parent's loaders and preloaded modules, which would slow down the start.
     const worker = new Worker(this.#path, { execArgv: [], env: {} })
     const waiting: Thread['waiting'] = []
     worker.on('message', (blobs) => waiting.shift()?.(blobs))

@@ -1,26 +1,41 @@
-/** Sorted tables for plans of any size. What doesn't fit into the memory goes to the disk. They last until their task ends. */
+/**
+ * Temporary sorted tables that spill to disk when they don't fit in memory, so that plans can have
+ * any size. A table lasts until its task ends.
+ */
 import { batches, SerialQueue } from '../../base/index.js'
 import { CheckedDb, type DbChange } from './checked-db.js'
 
-/** Values may be what JSON has, bytes and bigints. Methods throw the errors of {@link CheckedDb}. */
+/**
+ * A temporary key-value table. Values may consist of JSON types, byte arrays and bigints. Its
+ * methods throw the errors of {@link CheckedDb}.
+ */
 export interface ScratchTable<T> {
-  /** How often a value was set. */
+  /** The number of times that a value was set, including overwrites. */
   readonly size: number
   get(key: string): T | undefined
-  /** Await the result, which limits the memory. Don't change the value afterwards, nor one that the table returns. */
+  /**
+   * Stores a value. Await the result, which applies backpressure to limit memory use. Don't modify
+   * a value after storing it, or one that the table returns.
+   */
   set(key: string, value: T): Promise<void> | undefined
-  /** Sets the value for a key that begins with `rank`. Values of equal rank keep their order. */
+  /**
+   * Appends a value under a generated key that starts with `rank`. Values of equal rank keep their
+   * insertion order.
+   */
   push(value: T, rank?: string): Promise<void> | undefined
-  /** In the order of the keys, which must be ASCII for this. Don't set values meanwhile. */
+  /**
+   * Yields all values in key order, which requires ASCII keys. Don't modify the table during the
+   * iteration.
+   */
   values(): AsyncGenerator<T>
-  /** Frees the room on the disk. */
+  /** Deletes the table and frees its disk space. */
   drop(): Promise<void>
 }
 
 const PREFIX = 's'
-/** No JSON begins with it. */
+/** The marker byte for a value that is stored as raw bytes. No JSON text starts with it. */
 const RAW = Buffer.of(0)
-/** About the memory of a value that is not bytes. */
+/** Estimated memory use, in bytes, of a value that is not a byte array. */
 const ROW_BYTES = 512
 const ROWS_IN_A_WRITE = 2048
 
@@ -30,32 +45,39 @@ interface TableRows {
   isOnDisk: boolean
 }
 
+/** Creates temporary tables that share one memory budget and one database. */
 export class Scratch {
   readonly #db: CheckedDb
   readonly #memoryBytes: number
-  /** The tables that have unwritten rows. */
+  /** The tables with rows that have not been written to disk yet. */
   readonly #changed = new Set<TableRows>()
   readonly #writes = new SerialQueue()
-  /** See {@link takeNewTables}. */
+  /** The tables that {@link takeNewTables} will return next. */
   readonly #new = new Set<Pick<ScratchTable<unknown>, 'drop'>>()
   #unwrittenBytes = 0
   #tables = 0
 
   /**
-   * The database may have other rows too. Call {@link clear} first if it was used before.
+   * Creates a scratch space in a database, which may also contain other rows. Call {@link clear}
+   * first if the database has been used before.
    *
-   * @param memoryBytes all rows are written when the unwritten ones take about this much
+   * @param memoryBytes the approximate size of the buffered rows at which they are all written to
+   *   disk
    */
   constructor(db: CheckedDb, memoryBytes = 2 ** 20) {
     this.#db = db
     this.#memoryBytes = memoryBytes
   }
 
-  /** In a database of its own. The caller closes it, and removes the folder. */
+  /**
+   * Opens a scratch space in its own database at `path`. The caller must close it and remove the
+   * folder.
+   */
   static async open(path: string): Promise<Scratch> {
     return new Scratch(await CheckedDb.open(path))
   }
 
+  /** Creates an empty table. */
   table<T>(): ScratchTable<T> {
     const prefix = `${PREFIX}${this.#tables++}/`
     const unwritten = new Map<string, T>()
@@ -86,7 +108,7 @@ export class Scratch {
     return table
   }
 
-  /** The tables that were made since the last call, and are not dropped. */
+  /** Returns the tables that were created since the last call and have not been dropped. */
   takeNewTables(): Pick<ScratchTable<unknown>, 'drop'>[] {
     const tables = [...this.#new]
     this.#new.clear()
@@ -99,6 +121,7 @@ export class Scratch {
     return this.#drop([...this.#changed], PREFIX)
   }
 
+  /** Closes the underlying database. */
   close(): Promise<void> {
     return this.#db.close()
   }
@@ -111,7 +134,10 @@ export class Scratch {
     } else yield* [...unwritten.keys()].sort().map((key) => unwritten.get(key) as T)
   }
 
-  /** Rows stay in the memory until they are written, so that reads find them meanwhile. */
+  /**
+   * Writes all buffered rows to disk. Each row stays in memory until it has been written, so that
+   * concurrent reads still find it.
+   */
   #flush(): Promise<void> {
     this.#unwrittenBytes = 0
     return this.#writes.run(async () => {
@@ -138,7 +164,10 @@ export class Scratch {
   }
 }
 
-/** `node:v8` could do this, but its native objects keep the garbage collector busy. */
+/**
+ * Serializes a value as raw bytes or as JSON. `node:v8` is not used, because its native objects put
+ * pressure on the garbage collector.
+ */
 function serialize(value: unknown): Buffer {
   if (value instanceof Uint8Array) return Buffer.concat([RAW, value])
   return Buffer.from(JSON.stringify(tagged(value)))
@@ -168,7 +197,10 @@ function mapped(value: unknown, change: (inner: unknown) => unknown): unknown {
   return copy
 }
 
-/** A whole number below 36^9 (10^14), as text that sorts like it. */
+/**
+ * Encodes a non-negative integer below 36^9 (about 10^14) as a fixed-length string that sorts in
+ * numeric order.
+ */
 export function sortable(number: number): string {
   return number.toString(36).padStart(9, '0')
 }

@@ -1,4 +1,4 @@
-/** A vault that was opened with its 24 words, without a cluster. It only reads. */
+/** Read-only access to a vault with its 24 words. It doesn't need a cluster. */
 
 import {
   type AbortOptions,
@@ -30,40 +30,62 @@ export interface UnlockInit {
   address: VaultAddress
   login: VaultLogin | undefined
   words: string
-  /** A folder for the index. The caller removes it after {@link UnlockedVault.close}. */
+  /** A folder for the local index. The caller removes it after {@link UnlockedVault.close}. */
   indexPath: string
-  /** A folder for the part of the index that has no names of files. What an earlier attempt has left there is not read again. */
+  /**
+   * A folder for the part of the index that contains no file names. Whatever an earlier attempt
+   * left there is reused instead of being downloaded again.
+   */
   keptPath?: string | undefined
-  /** With it, reads wait for minutes for a store that is busy or has gone away. */
+  /**
+   * Receives notices while reads wait for the store. If it is set, reads are retried for several
+   * minutes while the store is busy or unreachable.
+   */
   onWait?: LongJob['onWait'] | undefined
 }
 
 export interface SnapshotChoice {
-  /** The beginning of a snapshot's id. */
+  /** A prefix of the snapshot's id. */
   snapshotId?: string | undefined
-  /** The last snapshot until this time, in milliseconds since the epoch. Compared in whole seconds. */
+  /**
+   * Selects the last snapshot at or before this time, in milliseconds since the epoch. Times are
+   * compared in whole seconds.
+   */
   atMs?: number | undefined
 }
 
-/** The part of a restore's plan that is in the memory. It has room for about 10,000 files. */
+/**
+ * Memory budget for the plan of a restore, in bytes. It is enough for about 10,000 files, and
+ * larger plans spill to disk.
+ */
 const PLAN_BYTES = 32 * 2 ** 20
 
+/**
+ * A vault that was opened with its 24 words. It gives read access to the keys, snapshots and blobs,
+ * for restores, rebuilds and take-overs.
+ */
 export class UnlockedVault {
   readonly repository: Repository
-  /** The public key of the words, as `age1…`. */
+  /** The public key that is derived from the words, in the form `age1…`. */
   readonly recipient: string
   readonly keys: { key: HistoryKey; wrapped: Uint8Array }[] = []
-  /** The names of the objects in `keys/` that these words don't open. */
+  /** The names of the objects in `keys/` that these words can't decrypt. */
   readonly foreignKeys: string[] = []
-  /** Set if a program of another format or a higher feature level has written here. Then nothing may be written or deleted. */
+  /**
+   * Set if a version with a different format or a higher feature level has written to the vault.
+   * Nothing may be written or deleted in that case.
+   */
   formatError: DpsError | undefined
-  /** The oldest first. */
+  /** The readable snapshots, oldest first. */
   snapshots: VaultSnapshot[] = []
   /** The names of the snapshots that can't be read. */
   unreadable: string[] = []
-  /** The snapshots that the store refuses to send, by their names. */
+  /** The errors for the snapshots that the store refused to send, keyed by snapshot name. */
   readonly #refused = new Map<string, DpsError>()
-  /** The last listing after a failed read, and the losses that were known when it began. */
+  /**
+   * The last listing that a failed read triggered, and the value of the loss counter when it
+   * started.
+   */
   #relisted = { losses: -1, done: Promise.resolve() }
 
   private constructor(
@@ -77,11 +99,14 @@ export class UnlockedVault {
   }
 
   /**
-   * Reads the keys and the snapshots. The caller must close the vault.
+   * Opens a vault with its 24 words, and reads its keys and snapshots. The caller must close it.
    *
-   * @throws INVALID_ARGUMENT for a wrong word, PERMISSION_DENIED for the words of another vault, NOT_FOUND if there is
-   * no vault, DATA_LOSS if its keys are damaged, FAILED_PRECONDITION if all of it has another format, and the errors of
-   * the store
+   * @throws INVALID_ARGUMENT if a word is wrong
+   * @throws PERMISSION_DENIED if the words belong to a different vault
+   * @throws NOT_FOUND if there is no vault at the location
+   * @throws DATA_LOSS if the vault's keys are corrupt
+   * @throws FAILED_PRECONDITION if the whole vault has a different format
+   * @throws any error from the store
    */
   static async open(
     { address, login, words, indexPath, keptPath = indexPath, onWait }: UnlockInit,
@@ -95,7 +120,7 @@ export class UnlockedVault {
     try {
       await vault.#readKeys(address, words, options)
       await vault.repository.readNewestCatalogs(options)
-      // The catalogs may name keys that the first listing has left out.
+      // The catalogs may list keys that the first listing omitted.
       await vault.#readKeys(address, words, options)
       await vault.repository.list('snapshots', options)
       const onRefusal = (name: string, error: DpsError) => vault.#refused.set(name, error)
@@ -131,7 +156,8 @@ export class UnlockedVault {
         })
       }
     }
-    // A key that an intruder has added must not prevent a restore.
+    // One usable key is enough, because a key that an intruder has added must not prevent a
+    // restore.
     if (keys.length > 0) return
     if (this.formatError) throw this.formatError
     repository.checkAllSeen()
@@ -147,7 +173,10 @@ export class UnlockedVault {
     })
   }
 
-  /** What a person should know before choosing a snapshot. */
+  /**
+   * Returns warnings about snapshots and other objects that can't be read, which the user should
+   * see before choosing a snapshot.
+   */
   warnings(): string[] {
     const keyError =
       this.formatError ??
@@ -165,9 +194,9 @@ export class UnlockedVault {
   }
 
   /**
-   * Fails if the store has withheld an object or a part of a listing.
+   * Throws if the store has withheld an object or part of a listing.
    *
-   * @param hint replaces that of the store's error
+   * @param hint replaces the hint of the store's error
    * @throws UNAVAILABLE with the reason READ_REFUSED
    */
   checkAllSeen(hint?: string): void {
@@ -177,14 +206,15 @@ export class UnlockedVault {
   }
 
   /**
-   * Without a choice, returns the newest snapshot.
+   * Returns the newest snapshot that matches the given id prefix and time. Both are optional.
    *
-   * @throws NOT_FOUND if none matches, or else like {@link checkAllSeen} if the store may have withheld it;
-   * FAILED_PRECONDITION if a newer program has made it
+   * @throws NOT_FOUND if no snapshot matches, or the error of {@link checkAllSeen} if the store may
+   *   have withheld a match
+   * @throws FAILED_PRECONDITION if the snapshot was written by a newer version
    */
   choose({ snapshotId = '', atMs = Number.POSITIVE_INFINITY }: SnapshotChoice): VaultSnapshot {
     const found = this.snapshots.findLast(
-      // People give the second that the list shows.
+      // Users enter the time as the list shows it, in whole seconds.
       ({ name, block }) =>
         hashInName(name).startsWith(snapshotId) && block.timeMs - (block.timeMs % 1000) <= atMs,
     )
@@ -202,12 +232,18 @@ export class UnlockedVault {
     })
   }
 
-  /** Reads the tables of all packs, and the names of a snapshot. Reading a page that is lost throws DATA_LOSS later. */
+  /**
+   * Reads the tables of all packs, and downloads the metadata pages of a snapshot. A lost page
+   * causes DATA_LOSS only later, when it is accessed.
+   */
   pagesOf(snapshot: VaultSnapshot, options: AbortOptions): Promise<PageSource> {
     return this.pagesOfAll([snapshot], options)
   }
 
-  /** Like {@link pagesOf}, for several snapshots. Pages that they share are read once. */
+  /**
+   * Downloads the metadata pages of several snapshots, as {@link pagesOf} does for one. Shared
+   * pages are downloaded only once.
+   */
   async pagesOfAll(
     snapshots: readonly VaultSnapshot[],
     options: AbortOptions,
@@ -225,8 +261,9 @@ export class UnlockedVault {
   }
 
   /**
-   * Yields the lists of cold contents in the current catalogs of all clusters, and undefined for each catalog or list that
-   * is missing or can't be read. Call {@link pagesOf} or {@link pagesOfAll} first, which find the packs.
+   * Yields the lists of cold files in the current catalogs of all clusters. It yields undefined if
+   * a catalog or list is missing or unreadable. Call {@link pagesOf} or {@link pagesOfAll} first,
+   * to index the packs.
    */
   async *holdLists(options: AbortOptions): AsyncGenerator<FileId[] | undefined> {
     const { repository } = this
@@ -248,10 +285,12 @@ export class UnlockedVault {
   }
 
   /**
-   * Reads one blob by its SHA-256. The cluster may prune meanwhile, so it also looks for the blob in new packs.
+   * Reads a blob by its SHA-256 hash. If that fails, it lists the packs again and retries, because
+   * a concurrent prune may have moved the blob to a new pack.
    *
-   * @throws DATA_LOSS if the blob is missing or damaged; UNAVAILABLE if the store doesn't send it. The reason is
-   * READ_REFUSED only while the store sends other objects, so that it is worth going on
+   * @throws DATA_LOSS if the blob is missing or corrupt
+   * @throws UNAVAILABLE if the store doesn't send it. The reason is READ_REFUSED only if the store
+   *   still sends other objects, so that it is worth continuing.
    */
   async read(digest: Digest, { keeps = false, ...options }: BlobReadOptions): Promise<Buffer> {
     const { repository } = this
@@ -276,6 +315,7 @@ export class UnlockedVault {
     }
   }
 
+  /** Closes the store and the local index. */
   close(): Promise<void> {
     return this.repository.close()
   }

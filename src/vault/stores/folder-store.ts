@@ -1,4 +1,7 @@
-/** A vault in a folder, usually on a removable disk. It has the same files as a bucket, so any tool can copy one to the other. */
+/**
+ * Stores a vault in a folder, usually on a removable disk. The layout is the same as in a bucket,
+ * so any tool can copy a vault between the two.
+ */
 
 import { setMaxListeners } from 'node:events'
 import { mkdir, open, readdir, rm, stat, unlink } from 'node:fs/promises'
@@ -29,34 +32,55 @@ import {
   StoreFullError,
 } from './store.js'
 
-/** The folder in which objects are written before they get their names. */
+/** The folder in which objects are written before they are renamed to their final names. */
 const UNFINISHED = '.dps-unfinished'
-/** What a vault has at its top, and what an empty disk has. */
+/**
+ * The top-level names that don't make a folder count as non-empty: those of a vault, and that of a
+ * freshly formatted disk.
+ */
 const OWN_NAMES = [UNFINISHED, 'keys', 'packs', 'snapshots', 'catalogs', 'latest', 'lost+found']
-/** Calls of a disk that hangs keep their threads, and the node needs the others. */
+/**
+ * Maximum number of concurrent `stat` calls. A call to a hung disk blocks a thread of the pool, and
+ * the node needs the other threads.
+ */
 const STATS_AT_ONCE = 2
-/** A longer read would look silent on a slow network share. */
+/**
+ * Maximum size of a single read, in bytes. A larger read could trigger the idle timeout on a slow
+ * network share.
+ */
 const READ_BYTES = 2 ** 20
-/** The errors of a disk or a network share that is away. */
+/** Matches the error codes of a disk that is not mounted or a network share that is unreachable. */
 const AWAY = /^E(NOENT|IO|NODEV|NXIO|NOTCONN|STALE|TIMEDOUT|HOST\w+|NET\w+|CONN\w+)$/
 
-/** `answering` aborts if the folder hangs meanwhile. */
+/**
+ * An operation on the folder. It reports progress through `moved`, and `answering` is aborted if
+ * the folder hangs in the meantime.
+ */
 type Work<T> = (moved: Moved, answering: AbortSignal) => Promise<T>
 
+/**
+ * An object store that keeps each object as a file in a local or mounted folder. It supports
+ * neither versions nor Object Lock.
+ */
 export class FolderStore implements DeletingStore {
   readonly patience = new Patience()
   readonly #root: string
   #cleared: Promise<void> | undefined
-  /** The calls that are silent for too long. */
+  /** The calls that have exceeded the idle timeout. */
   readonly #hanging = new Set<object>()
-  /** Aborted while a call hangs. */
+  /** A controller whose signal is aborted for as long as any call hangs. */
   #answering = childController()
 
   constructor(root: string) {
-    // After a symlink, the system takes `..` for another folder than `join` does.
+    // Normalize the path, because the operating system resolves `..` after a symlink differently
+    // than `join` does.
     this.#root = normalize(root)
   }
 
+  /**
+   * Creates the vault's folder and its `keys` subfolder if they don't exist. Fails if Object Lock
+   * is requested.
+   */
   create({ isLocked, needsEmptyFolder, signal }: StoreCreateOptions): Promise<void> {
     if (isLocked) return this.lock()
     return this.#send({ signal }, async () => {
@@ -71,6 +95,10 @@ export class FolderStore implements DeletingStore {
     })
   }
 
+  /**
+   * Recursively lists the files under a folder of the vault, with their sizes and modification
+   * times.
+   */
   list(folder: string, { signal }: AbortOptions): Promise<StoredVersion[]> {
     const visit = async (prefix: string, found: StoredVersion[], moved: Moved): Promise<void> => {
       signal?.throwIfAborted()
@@ -98,6 +126,9 @@ export class FolderStore implements DeletingStore {
     })
   }
 
+  /**
+   * Returns the size and modification time of one object, or undefined if its file doesn't exist.
+   */
   find(name: string, { signal }: AbortOptions): Promise<StoredVersion | undefined> {
     return this.#send({ signal }, async () => {
       const version = await this.#versionOf(name)
@@ -111,9 +142,15 @@ export class FolderStore implements DeletingStore {
     return stats && { name, sizeBytes: stats.size, storedAtMs: stats.mtimeMs }
   }
 
+  /**
+   * Reads a byte range of an object.
+   *
+   * @throws DATA_LOSS if the file is missing or too short, or READ_REFUSED if it can't be read
+   */
   read({ name }: ObjectRef, start: number, end: number, { signal }: AbortOptions): Promise<Buffer> {
     const path = join(this.#root, name)
-    // EIO may be a bad sector, but also a loose cable.
+    // EIO is reported as a refusal and not as a loss, because it can mean a loose cable as well as
+    // a bad sector.
     const refused = (cause: Error) => {
       throw refusal(`${path} can't be read: ${cause.message}`, {
         cause,
@@ -125,7 +162,7 @@ export class FolderStore implements DeletingStore {
       if (file === undefined) throw new DpsError('DATA_LOSS', `${name} is missing`)
       try {
         const bytes = Buffer.allocUnsafe(end - start)
-        // A read also ends early before a sector that fails.
+        // A read can also return fewer bytes because the next sector is bad.
         for (let at = start; at < end; ) {
           const length = Math.min(READ_BYTES, end - at)
           const { bytesRead } = await file.read(bytes, at - start, length, at).catch(refused)
@@ -144,12 +181,13 @@ export class FolderStore implements DeletingStore {
       read(moved).catch(async (error) => {
         if (!this.patience.hasReached) throw error
         await this.#checkStillMounted()
-        // The disk may have come back just now.
+        // Retry, because the disk may have just been reconnected.
         return read(moved)
       }),
     )
   }
 
+  /** Writes an object to a temporary file, and then durably renames it into place. */
   put(
     { name, pieces, sizeBytes }: NewObject,
     { limit = new BandwidthLimit(0), signal }: ObjectPutOptions,
@@ -159,7 +197,7 @@ export class FolderStore implements DeletingStore {
       async function* paced() {
         for (const piece of pieces) {
           for await (const slice of limit.slices(piece, { signal })) {
-            // After a hang, the job may have ended, or have lost its right to write.
+            // Stop after a hang, because the job may since have ended or lost its right to write.
             answering.throwIfAborted()
             moved(slice.length)
             yield slice
@@ -176,6 +214,7 @@ export class FolderStore implements DeletingStore {
     })
   }
 
+  /** Deletes an object's file. It succeeds if the file is already gone. */
   async remove({ name }: StoredVersion, { signal }: AbortOptions): Promise<undefined> {
     await this.#send({ signal, isWrite: true }, async () => {
       await unlink(join(this.#root, name)).catch(unlessMissing)
@@ -183,37 +222,47 @@ export class FolderStore implements DeletingStore {
     })
   }
 
+  /** Always throws FAILED_PRECONDITION, because folders don't support Object Lock. */
   async lock(): Promise<void> {
     throw new DpsError('FAILED_PRECONDITION', 'a folder has no Object Lock', {
       hint: 'use an S3 store, or leave out --lock',
     })
   }
 
+  /** Returns this machine's time, because a folder has no clock of its own. */
   now(): number {
     return Date.now()
   }
 
+  /** Stops retrying failed requests. The store holds no other resources. */
   close(): void {
     this.patience.end()
   }
 
-  /** An empty mount point must not be filled in place of its disk. */
+  /**
+   * Throws unless the vault's disk is mounted, so that nothing is written to an empty mount point.
+   */
   async #checkMounted(): Promise<void> {
-    // A vault that has lost its keys gets them again from the members.
+    // Accept `packs` as well, because the members upload the keys again if the vault has lost them.
     await stat(join(this.#root, 'keys')).catch(() => stat(join(this.#root, 'packs')))
   }
 
-  /** A job that has found the vault here waits for its disk, where others learn that the folder is empty. */
+  /**
+   * Throws if the disk was unmounted after the current job read from it, so that the job waits for
+   * the disk. Other callers just see an empty folder.
+   */
   async #checkStillMounted(): Promise<void> {
     if (this.patience.hasReached) await this.#checkMounted()
   }
 
   /**
-   * A call to a dead network share can't be cancelled, and keeps its thread. So after a silence, the next attempt waits
-   * for the same call, and no other call begins until it moves.
+   * Runs an operation with retries. A call to a dead network share can't be cancelled and blocks
+   * its thread. So after an idle timeout, the next attempt waits for the same call, and no other
+   * call starts until it makes progress.
    */
   #send<T>(options: AbortOptions & { isWrite?: boolean }, work: Work<T>): Promise<T> {
-    // Many requests share a signal, and each removes its listener.
+    // Many concurrent requests share one signal. Each removes its listener, so there is no leak to
+    // warn about.
     if (options.signal) setMaxListeners(0, options.signal)
     let call: Promise<T> | undefined
     const attempt = async () => {

@@ -4,7 +4,12 @@ import { isInS3 } from '../../metadata/index.js'
 import { FolderStore } from './folder-store.js'
 import type { CountTraffic, ObjectStore, VaultAddress, VaultLogin } from './store.js'
 
-/** Sends no request yet. The caller must close the store. @throws INVALID_ARGUMENT */
+/**
+ * Validates a vault's address, and creates the folder store or S3 store for it. No request is sent
+ * yet. The caller must close the store.
+ *
+ * @throws INVALID_ARGUMENT if the address is not valid, or if the credentials for S3 are missing
+ */
 export async function openStore(
   address: VaultAddress,
   login: VaultLogin | undefined,
@@ -37,7 +42,7 @@ export async function openStore(
       hint: 'set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY',
     })
   }
-  // The SDK is large, so it has a bundle of its own.
+  // The AWS SDK is large, so it is in a separate bundle that is loaded on demand.
   const { S3Store } = await import('./s3-store.js')
   return new S3Store({
     ...address,

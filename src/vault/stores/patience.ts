@@ -1,6 +1,7 @@
 /**
- * Lets the requests of a long job outlast an outage of the store. It decides which requests get {@link Retries}. The job
- * itself is not repeated, so it keeps all its progress. Without a job, a failed request fails at once.
+ * The retry policy that lets a long-running job survive an outage of the store. It decides which
+ * failed requests get {@link Retries}. Only the request is retried, so the job keeps all of its
+ * progress. If no job is running, a failed request is not retried here.
  */
 import {
   type AbortOptions,
@@ -12,66 +13,94 @@ import {
   toDpsError,
 } from '../../base/index.js'
 
-/** A job fails when one request has failed for this long. */
+/** How long a single request is retried before its job fails. */
 const PATIENCE_MS = 5 * MINUTE_MS
-/** A request that still fails after this long has met more than a hiccup. */
+/** How long a request must keep failing before that is reported as an outage. */
 const OUTAGE_MS = 5_000
-/** A person's read gets this long for its own attempt, before the failures of a job end it. */
+/** How long an interactive read may run before another request's failure can abort it. */
 const OWN_ATTEMPT_MS = 2_000
 
 export interface LongJob {
-  /** Gets a text for people when requests begin to wait for the store, and an empty one when none waits any more. */
+  /**
+   * Called with a message for the user when requests start waiting for the store, and with an empty
+   * string when none is waiting anymore.
+   */
   onWait(notice: string): void
-  /** Gets each further error of a request that has failed for some seconds, and nothing when such a request succeeds. */
+  /**
+   * Called with each new error of a request that has been failing for several seconds, and without
+   * an error when that request finally succeeds.
+   */
   onLongWait?(error?: DpsError): void
-  /** True if the schedule repeats the job. Then it doesn't wait for a store that is busy from the beginning. */
+  /**
+   * True if the scheduler will retry the job. Such a job doesn't wait for a store that is busy from
+   * the start.
+   */
   isScheduled?: boolean
-  /** True if the job has reached the store before a pause. */
+  /** True if the job is resuming after a pause, and had already reached the store before it. */
   isResumed?: boolean
-  /** Runs before each write that follows a wait of any request, and throws if the job has lost its right to write meanwhile. */
+  /**
+   * Called before a write if any request has had to wait since the last call. It throws if the job
+   * has lost its right to write in the meantime.
+   */
   checkMayWrite?(): Promise<void>
 }
 
 export interface PatientRequest extends AbortOptions {
   isWrite?: boolean
-  /** `busy` if the store is at its address, `away` if that address may be wrong, and undefined if the failure will last. */
+  /**
+   * Classifies an error: `busy` if the store was reached but failed temporarily, `away` if it is
+   * unreachable and its address may be wrong, and undefined if the failure is permanent.
+   */
   outageOf(error: DpsError): 'busy' | 'away' | undefined
 }
 
 interface RunningJob extends LongJob {
   hasRead: boolean
-  /** The number of requests that wait now. */
+  /** The number of requests that are currently waiting to be retried. */
   waiting: number
-  /** How often requests have paused, and how many of these pauses were before the last `checkMayWrite`. */
+  /** The total number of retry delays. `checkedPauses` is its value at the last `checkMayWrite`. */
   pauses: number
   checkedPauses: number
 }
 
+/** Retries a store's failed requests for several minutes while a long-running job is active. */
 export class Patience {
   #job: RunningJob | undefined
   readonly #readers = new Set<(error: DpsError) => void>()
 
-  /** True once the job has read an object, so that its address and login are right. */
+  /**
+   * True once the current job has read an object, which proves that the store's address and
+   * credentials are correct.
+   */
   get hasReached(): boolean {
     return this.#job?.hasRead === true
   }
 
-  /** From now on, all requests of the store wait for it, also those that readers share with the job. */
+  /**
+   * Starts a job. Until it ends, all requests to the store are retried during an outage, including
+   * those of other readers.
+   */
   begin(job: LongJob): void {
     this.#job = { ...job, hasRead: job.isResumed === true, waiting: 0, pauses: 0, checkedPauses: 0 }
   }
 
-  /** Requests that wait fail after their pause. */
+  /** Ends the current job. Requests that are waiting for a retry fail when their delay is over. */
   end(): void {
     this.#job = undefined
   }
 
-  /** The store calls this when it has sent bytes of an object. */
+  /**
+   * Records that the store has successfully returned data from an object. The store implementations
+   * call this.
+   */
   noteRead(): void {
     if (this.#job !== undefined) this.#job.hasRead = true
   }
 
-  /** Runs a request until it succeeds, or fails for good. Then the job waits for no further request. */
+  /**
+   * Runs a request, and retries it during an outage until it succeeds or the retry time is used up.
+   * In the latter case, the job's other requests stop being retried too.
+   */
   async run<T>(
     attempt: () => Promise<T>,
     { signal, isWrite = false, outageOf }: PatientRequest,
@@ -119,7 +148,10 @@ export class Patience {
     }
   }
 
-  /** For a read that a person waits for. Its signal aborts with the store's error, where a job would go on waiting. */
+  /**
+   * Runs an interactive read that must not wait out an outage. Where a job would keep retrying, the
+   * read's signal is aborted with the store's error instead.
+   */
   async briefly<T>(read: (options: AbortOptions) => Promise<T>, options: AbortOptions): Promise<T> {
     const ending = childController(options.signal)
     const startMs = systemClock.monotonicMs()

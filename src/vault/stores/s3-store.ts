@@ -1,4 +1,23 @@
-/** A vault in a bucket of any S3 store, through the AWS SDK. */
+/**
+ * Stores a vault in a bucket of any S3-compatible service, using the AWS SDK.
+ *
+ * The most important job of this file is to classify errors, because the vault's safety depends on
+ * it. A read fails with DATA_LOSS only if the store says that the object is gone or too short. Any
+ * other rejection of a read, such as an exceeded download limit or an archived object, is
+ * READ_REFUSED. Network errors, timeouts and most 5xx responses are UNAVAILABLE. Listings include
+ * all object versions where the store allows it, so an object that an attacker has overwritten or
+ * hidden behind a delete marker can still be read.
+ *
+ * The SDK's own retries are disabled, because it can't resend a stream. Every request goes through
+ * `#send`, which retries quickly a few times, and then leaves longer outages to `Patience`.
+ * Requests have an idle timeout instead of a deadline, because a pack can take minutes on a slow
+ * connection. An interrupted download resumes where it stopped. Every attempt is counted, because
+ * providers charge for requests and bytes.
+ *
+ * S3 implementations differ, so the store adapts to their responses. It learns the bucket's region,
+ * whether versions are kept and can be listed, and the offset of the server's clock. Lock times are
+ * based on that clock, so that a wrong local clock can't lock objects for years.
+ */
 import { createHash } from 'node:crypto'
 import { Readable } from 'node:stream'
 import { finished } from 'node:stream/promises'
@@ -47,30 +66,53 @@ export interface S3StoreInit extends VaultAddress {
   login: VaultLogin
   count?: CountTraffic | undefined
   bucket: string
-  /** Empty, or ends with a slash. */
+  /** The prefix of all object keys. It is either empty or ends with a slash. */
   prefix: string
 }
 
-/** Quick retries, for every request. Those of a long job then go on: see {@link Patience}. */
+/**
+ * The delays before the quick retries that every request gets. Requests of a long-running job are
+ * then retried further by {@link Patience}.
+ */
 const RETRIES_MS = [100, 500, 2_000]
 const DEFAULT_REGION = 'us-east-1'
-/** Hashing this many pieces of an object takes about two milliseconds. */
+/**
+ * Number of pieces of an object to hash before yielding to the event loop. They take about two
+ * milliseconds.
+ */
 const TURN_PIECES = 16
-/** The codes of MinIO, Ceph and others for a full store or bucket, and the reasons of dps-node. */
+/**
+ * Matches the error codes with which MinIO, Ceph, dps-node and others report a full store or
+ * bucket.
+ */
 const FULL = /Quota|StorageFull|InsufficientStorage|InsufficientCapacity|QUOTA_EXCEEDED|DISK_FULL/
-/** Garage answers AccessDenied, as for a wrong login. Only its message differs. */
+/**
+ * Matches Garage's message for a full bucket. Its error code is AccessDenied, the same as for wrong
+ * credentials.
+ */
 const FULL_MESSAGE = /quota is reached/
 
-/** Sends one request. It tells `moved` the sizes of the pieces of its body, or of that of the answer. */
+/**
+ * Sends one request. It reports progress by calling `moved` with the size of each piece of the
+ * request or response body.
+ */
 type Attempt<T> = (options: { abortSignal: AbortSignal }, moved: Moved) => Promise<T>
 
 interface SendOptions extends AbortOptions {
-  /** See `LongJob.checkMayWrite`. */
+  /** True if the request needs the right to write to the vault. See `LongJob.checkMayWrite`. */
   isWrite?: boolean
-  /** Whether it counts as a write request. @default `isWrite` */
+  /**
+   * Whether the traffic statistics count this as a write request.
+   *
+   * @default `isWrite`
+   */
   isChange?: boolean
 }
 
+/**
+ * An object store that keeps a vault under a key prefix in an S3 bucket, with support for versions
+ * and Object Lock.
+ */
 export class S3Store implements DeletingStore {
   readonly patience = new Patience()
   hidesVersions = false
@@ -78,30 +120,37 @@ export class S3Store implements DeletingStore {
   readonly #client: S3Client
   #region: string
   #clockAheadMs = 0
-  /** versitygw 1.8 without versioning lists the version `null`, and refuses it in other requests. */
+  /**
+   * True once the store has rejected the version id `null`. Without versioning, versitygw 1.8 lists
+   * that id but rejects it in other requests.
+   */
   #refusesNullVersion = false
-  /** AWS demands Content-MD5 in buckets with Object Lock, which always keep versions. Elsewhere it only costs time. */
+  /**
+   * False once an upload has shown that the bucket is not versioned. Uploads then skip Content-MD5,
+   * which takes time and which AWS requires only with Object Lock, where versioning is always on.
+   */
   #mayKeepVersions = true
 
   constructor(init: S3StoreInit) {
     const { endpoint, region, ca, login } = init
     this.#init = init
     this.#region = region || DEFAULT_REGION
-    // The warning is about later versions of the SDK. Users can't update a bundled one.
+    // Suppress a warning about future SDK versions, because users can't update the bundled SDK.
     process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED = 'true'
     this.#client = new S3Client({
       ...(endpoint !== '' && { endpoint, forcePathStyle: true }),
-      // All members must reach the same store, whatever their environment says.
+      // Ignore the environment's AWS settings, so that all members reach the same store.
       ignoreConfiguredEndpointUrls: true,
       useFipsEndpoint: false,
       useDualstackEndpoint: false,
       defaultsMode: 'legacy',
       region: async () => this.#region,
       credentials: { ...login },
-      // The SDK can't repeat a stream, so `#send` does all retries.
+      // The SDK can't resend a stream, so `#send` handles all retries.
       maxAttempts: 1,
       logger: { debug() {}, info() {}, warn() {}, error() {} },
-      // Not all stores know these checksums. The signature covers the SHA-256 of each upload.
+      // Not all stores support these checksums. The signature already covers the SHA-256 of each
+      // upload.
       requestChecksumCalculation: 'WHEN_REQUIRED',
       responseChecksumValidation: 'WHEN_REQUIRED',
       requestHandler: { ...(ca !== '' && { httpsAgent: { ca, keepAlive: true } }) },
@@ -117,6 +166,11 @@ export class S3Store implements DeletingStore {
     )
   }
 
+  /**
+   * Creates the bucket if it doesn't exist, with Object Lock enabled if `isLocked` is set.
+   *
+   * @throws NOT_FOUND if the bucket doesn't exist and `needsBucket` is set
+   */
   async create({ isLocked, needsBucket, ...options }: StoreCreateOptions): Promise<void> {
     const { bucket: Bucket, prefix: Prefix, endpoint } = this.#init
     const look = new ListObjectsV2Command({ Bucket, Prefix, MaxKeys: 1 })
@@ -141,11 +195,15 @@ export class S3Store implements DeletingStore {
     }
   }
 
+  /**
+   * Lists all object versions under a prefix, oldest first. If the store can't list versions, it
+   * lists only the current objects.
+   */
   async list(folder: string, options: AbortOptions): Promise<StoredVersion[]> {
     const { bucket, prefix } = this.#init
     const where = { Bucket: bucket, Prefix: prefix + folder }
     const listed = await this.#versions(where, options).catch((error) => {
-      // Garage keeps no versions, and an access key may lack the right to list them.
+      // Garage doesn't support versions, and an access key may not have permission to list them.
       const status = answerOf(error).$metadata?.httpStatusCode ?? 0
       if (![400, 403, 405, 501].includes(status)) throw error
       this.hidesVersions = status === 403
@@ -157,7 +215,8 @@ export class S3Store implements DeletingStore {
       sizeBytes: Size,
       storedAtMs: LastModified?.getTime() ?? 0,
     }))
-    // Stores list the newest version first, which decides among those of the same second.
+    // Stores list the newest version first, so reversing the list breaks ties within the same
+    // second.
     return versions.reverse().sort((a, b) => a.storedAtMs - b.storedAtMs)
   }
 
@@ -198,8 +257,9 @@ export class S3Store implements DeletingStore {
     throw new DpsError('UNAVAILABLE', `the listing of ${this.#init.location} does not advance`)
   }
 
+  /** Looks up one object by requesting its first byte. Returns undefined if it doesn't exist. */
   async find(name: string, options: AbortOptions): Promise<StoredVersion | undefined> {
-    // Not HEAD, whose errors have no text.
+    // Use GET instead of HEAD, because HEAD errors have no message.
     const command = new GetObjectCommand({ ...this.#named({ name }), Range: 'bytes=0-0' })
     const attempt: Attempt<StoredVersion> = async (call) => {
       const answer = await this.#client.send(command, call)
@@ -215,7 +275,7 @@ export class S3Store implements DeletingStore {
       return await this.#send(attempt, options)
     } catch (cause) {
       if (toDpsError(cause).code === 'UNAVAILABLE') throw cause
-      // The object may be empty, archived, or behind a delete marker.
+      // The object may still exist if it is empty, archived, or hidden by a delete marker.
       const listed = (await this.list(name, options)).find((each) => each.name === name)
       if (listed !== undefined || isGone(cause)) return listed
       if (isDenied(cause) && (await this.#deniesMissing(options))) return undefined
@@ -223,7 +283,10 @@ export class S3Store implements DeletingStore {
     }
   }
 
-  /** AWS denies a missing key to a login that may not list the whole bucket. */
+  /**
+   * Checks whether the store responds with AccessDenied for keys that don't exist. AWS does that if
+   * the credentials can't list the whole bucket.
+   */
   #deniesMissing(options: AbortOptions): Promise<boolean> {
     const command = new GetObjectCommand({ ...this.#named({ name: 'none' }), Range: 'bytes=0-0' })
     return this.#send((call) => this.#client.send(command, call), options).then(
@@ -232,6 +295,12 @@ export class S3Store implements DeletingStore {
     )
   }
 
+  /**
+   * Downloads a byte range of an object, and resumes the download if the connection drops.
+   *
+   * @throws DATA_LOSS if the object is missing or too short, or READ_REFUSED if the store withholds
+   *   it
+   */
   async read(
     object: ObjectRef,
     start: number,
@@ -239,7 +308,10 @@ export class S3Store implements DeletingStore {
     options: AbortOptions,
   ): Promise<Buffer> {
     const bytes = Buffer.allocUnsafe(end - start)
-    /** A request that follows a cut asks only for the rest. */
+    /**
+     * The number of bytes received so far. After a dropped connection, the next request asks only
+     * for the rest.
+     */
     let filled = 0
     const attempt: Attempt<void> = async (call, moved) => {
       const from = filled
@@ -247,7 +319,8 @@ export class S3Store implements DeletingStore {
       const command = new GetObjectCommand({ ...this.#named(object), Range })
       const answer = await this.#client.send(command, call)
       const body = answer.Body as Readable
-      // The beginning of another body, such as the page of a proxy, would later pass for damage.
+      // Keep a partial response only if its length matches. Part of a different body, such as a
+      // proxy's error page, would later be mistaken for corruption.
       const isRange = answer.ContentLength === bytes.length - from
       let at = from
       body.on('data', (piece: Buffer) => {
@@ -290,6 +363,10 @@ export class S3Store implements DeletingStore {
     )
   }
 
+  /**
+   * Uploads an object within the bandwidth limit, and locks it in COMPLIANCE mode if `lockUntilMs`
+   * is set.
+   */
   async put(
     { name, pieces, sizeBytes, sha256 }: NewObject,
     { limit = new BandwidthLimit(0), lockUntilMs, signal }: ObjectPutOptions,
@@ -312,7 +389,7 @@ export class S3Store implements DeletingStore {
           }
         }
       }
-      // The stream fails only with an abort, which ends the request too.
+      // The stream fails only on an abort, which also cancels the request.
       const Body = Readable.from(paced(), { objectMode: false }).on('error', () => {})
       const command = new PutObjectCommand({ ...input, Body })
       command.middlewareStack.add(
@@ -325,7 +402,7 @@ export class S3Store implements DeletingStore {
       return (await this.#client.send(command, call)).VersionId
     }
     const versionId = await this.#send(attempt, { signal, isWrite: true }).catch((error) => {
-      // The bucket may have got Object Lock meanwhile.
+      // Object Lock may have been enabled on the bucket in the meantime.
       this.#mayKeepVersions = true
       throw error
     })
@@ -333,6 +410,10 @@ export class S3Store implements DeletingStore {
     return { name, versionId, sizeBytes, storedAtMs: this.now() }
   }
 
+  /**
+   * Deletes one version of an object. Returns undefined if it is gone, or the expiry time of the
+   * lock that prevented the deletion.
+   */
   async remove(object: StoredVersion, options: AbortOptions): Promise<number | undefined> {
     const attempt: Attempt<unknown> = (call) =>
       this.#client.send(new DeleteObjectCommand(this.#named(object)), call)
@@ -347,10 +428,16 @@ export class S3Store implements DeletingStore {
     }
   }
 
+  /**
+   * Locks an object version in COMPLIANCE mode until at least `untilMs`.
+   *
+   * @throws FAILED_PRECONDITION if the store rejects the lock
+   */
   async lock(object: StoredVersion, untilMs: number, options: AbortOptions): Promise<void> {
     const Retention = { Mode: 'COMPLIANCE' as const, RetainUntilDate: wholeSecond(untilMs) }
     const command = new PutObjectRetentionCommand({ ...this.#named(object), Retention })
-    // The SDK sends a CRC-32 in its place, which older stores don't accept here.
+    // Add Content-MD5, because the SDK sends only a CRC-32, which older stores don't accept for
+    // this request.
     command.middlewareStack.add(
       (next) => async (args) => {
         const { body } = args.request as { body: string }
@@ -362,7 +449,7 @@ export class S3Store implements DeletingStore {
     try {
       await this.#send((call) => this.#client.send(command, call), { ...options, isChange: true })
     } catch (cause) {
-      // A longer lock can't be shortened.
+      // The request fails if the object already has a longer lock, which is fine.
       const { Mode, RetainUntilDate } = (await this.#retention(object, options)) ?? {}
       if (Mode === 'COMPLIANCE' && Number(RetainUntilDate) >= untilMs) return
       const { code, message } = toDpsError(cause)
@@ -374,7 +461,10 @@ export class S3Store implements DeletingStore {
     }
   }
 
-  /** Undefined if the object has no lock, or the store doesn't tell. */
+  /**
+   * Returns an object's retention settings, or undefined if it has no lock or the store doesn't
+   * report it.
+   */
   async #retention(object: StoredVersion, options: AbortOptions) {
     const command = new GetObjectRetentionCommand(this.#named(object))
     const answer = await this.#send((call) => this.#client.send(command, call), options).catch(
@@ -384,10 +474,15 @@ export class S3Store implements DeletingStore {
     return answer?.Retention
   }
 
+  /**
+   * Returns the current time by the store's clock, estimated from the Date header of its last
+   * response.
+   */
   now(): number {
     return Date.now() + this.#clockAheadMs
   }
 
+  /** Stops retrying failed requests, and closes the connections. */
   close(): void {
     this.patience.end()
     this.#client.destroy()
@@ -398,7 +493,10 @@ export class S3Store implements DeletingStore {
     return { Bucket: this.#init.bucket, Key: this.#init.prefix + name, VersionId }
   }
 
-  /** Like `#send`, for a request that names a listed version. */
+  /**
+   * Sends a request for a specific object version. If the store rejects the version id `null`, the
+   * request is repeated without it.
+   */
   async #sendFor<T>(object: ObjectRef, attempt: Attempt<T>, options: SendOptions): Promise<T> {
     const namesNull = this.#named(object).VersionId === 'null'
     try {
@@ -411,7 +509,11 @@ export class S3Store implements DeletingStore {
     }
   }
 
-  /** @throws a `DpsError` whose cause is the error of the SDK */
+  /**
+   * Sends a request with retries and an idle timeout.
+   *
+   * @throws a `DpsError` whose cause is the SDK's error
+   */
   #send<T>(attempt: Attempt<T>, options: SendOptions): Promise<T> {
     const { signal, isWrite = false, isChange = isWrite } = options
     const send = () => this.#sendNow(attempt, isChange, signal)
@@ -454,7 +556,12 @@ export class S3Store implements DeletingStore {
     }
   }
 
-  /** @returns true if the refusal has told the right region, or the SDK has corrected the time in its signatures */
+  /**
+   * Updates the bucket's region from an error response.
+   *
+   * @returns true if a retry may succeed, because the region has changed or the SDK has corrected
+   *   its clock skew
+   */
   #learnFrom(answer: S3ServiceException & { Region?: string }): boolean {
     const region = answer.$response?.headers['x-amz-bucket-region'] || answer.Region || this.#region
     const isOtherRegion = region !== this.#region
@@ -484,7 +591,7 @@ export class S3Store implements DeletingStore {
     }
     const isPassing =
       status === undefined || status === 408 || status === 429 || (status >= 500 && status !== 501)
-    // The body of a listing may be cut after its status.
+    // The connection may be reset in the body of a listing, after a successful status.
     if (isPassing || cause.name === 'RequestTimeout' || cause.code === 'ECONNRESET')
       return this.#away(said, cause)
     if (status === 401 || status === 403) {
@@ -511,7 +618,10 @@ export class S3Store implements DeletingStore {
   }
 }
 
-/** The SDK collects the body of a listing itself, which may take minutes on a slow line. */
+/**
+ * Makes a list command report the progress of its response body. The SDK reads that body itself,
+ * which can take minutes on a slow connection and would otherwise trigger the idle timeout.
+ */
 function watched<Command extends ListObjectsV2Command | ListObjectVersionsCommand>(
   command: Command,
   moved: Moved,
@@ -535,7 +645,10 @@ function watched<Command extends ListObjectsV2Command | ListObjectVersionsComman
   return command
 }
 
-/** A server that answers, or that cuts connections, is at least there. */
+/**
+ * Classifies an error for the retry policy. A server that responds or resets the connection is at
+ * least reachable, so it counts as busy.
+ */
 function outageOf(error: DpsError): 'busy' | 'away' | undefined {
   if (error.code !== 'UNAVAILABLE' || isRefusal(error)) return undefined
   const { $metadata, code } = answerOf(error) as S3ServiceException & { code?: string }
@@ -546,17 +659,20 @@ function headersOf(message: unknown): Record<string, string | undefined> {
   return (message as { headers: Record<string, string> }).headers
 }
 
-/** The error of the SDK behind one of `#send`. */
+/** Returns the SDK error that caused an error from `#send`. */
 function answerOf(error: unknown): Partial<S3ServiceException> {
   return (error as Error).cause ?? {}
 }
 
-/** What the provider has said. */
+/** Returns the first line of the provider's error message, truncated to 300 characters. */
 function wordsOf({ message, code, name = '' }: Partial<Error> & { code?: string }): string {
   return (message || code || name).split('\n')[0]!.slice(0, 300)
 }
 
-/** The size of the whole object, if the answer to a range tells it. */
+/**
+ * Returns the size of the whole object from the Content-Range header of a response, or undefined if
+ * it is not there.
+ */
 function objectBytesOf({
   ContentRange,
 }: {

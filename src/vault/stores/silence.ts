@@ -1,14 +1,23 @@
-/** The deadline of a request to a store. It counts the time in which no byte moves. */
+/**
+ * The idle timeout for requests to a store. It measures only the time during which no bytes are
+ * transferred.
+ */
 
 export const SILENCE_MS = 30_000
-/** Buffers hide the progress of an upload. It gets the time to empty this much of them at 256 kbit/s. */
+/**
+ * Maximum number of sent bytes that are assumed to still be in buffers. Buffers hide an upload's
+ * progress, so its timeout is extended by the time needed to drain them at 256 kbit/s.
+ */
 const BUFFERED_BYTES_MAX = 8 * 2 ** 20
 const SLOW_BYTES_PER_MS = 32
 
-/** Says that the request has got further, with the number of bytes that it has sent. */
+/** Reports that a request has made progress, and optionally how many bytes it has just sent. */
 export type Moved = (sentBytes?: number) => void
 
-/** Calls `onSilence` each time the request has been silent for too long. The caller must call `stop`. */
+/**
+ * Starts an idle timer that calls `onSilence` whenever a request has made no progress for too long.
+ * The caller must call `stop`.
+ */
 export function watchSilence(onSilence: () => void): { moved: Moved; stop(): void } {
   let bufferedBytes = 0
   let drain: NodeJS.Timeout | undefined

@@ -1,4 +1,7 @@
-/** What a vault needs from the place that keeps its objects. It needs no conditional writes, and no order of listings. */
+/**
+ * The interface to the storage that holds a vault's objects. It requires neither conditional writes
+ * nor ordered listings.
+ */
 import { type AbortOptions, type BandwidthLimit, DpsError } from '../../base/index.js'
 import type { StoreTraffic } from '../../metadata/index.js'
 import type { Patience } from './patience.js'
@@ -9,13 +12,15 @@ export interface VaultAddress {
   /** The URL of the S3 server. Empty for AWS. */
   endpoint: string
   region: string
-  /** Certificates in PEM that are trusted for the endpoint, in place of the usual ones. */
+  /**
+   * CA certificates in PEM format that are trusted for the endpoint instead of the default ones.
+   */
   ca: string
 }
 
-/** The store has no room for an object. */
+/** Thrown if the store doesn't have enough free space for an object. */
 export class StoreFullError extends DpsError {
-  /** The hint for those who can't prune. */
+  /** The hint without the suggestion to prune, for situations in which a prune doesn't help. */
   readonly remedy: string
 
   constructor(message: string, { cause, remedy }: { cause: unknown; remedy: string }) {
@@ -25,10 +30,10 @@ export class StoreFullError extends DpsError {
   }
 }
 
-/** Gets each request to an S3 store when it has ended. */
+/** Called with the traffic of each request to an S3 store after the request has finished. */
 export type CountTraffic = (traffic: Partial<StoreTraffic>) => void
 
-/** The credentials of an S3 store. Must not be logged. */
+/** The credentials for an S3 store. They must never be logged. */
 export interface VaultLogin {
   accessKeyId: string
   secretAccessKey: string
@@ -36,90 +41,130 @@ export interface VaultLogin {
 }
 
 export interface StoredVersion {
-  /** The path below the location. */
+  /** The object's path, relative to the vault's location. */
   name: string
-  /** Undefined if the store keeps no versions. */
+  /** The store's id for this version. Undefined if the store doesn't keep versions. */
   versionId?: string | undefined
   sizeBytes: number
-  /** By the clock of the store. */
+  /** The upload time according to the store's clock. */
   storedAtMs: number
 }
 
-/** Without a version, it means the latest one. */
+/**
+ * A reference to one version of an object. Without a `versionId`, it refers to the latest version.
+ */
 export type ObjectRef = Pick<StoredVersion, 'name' | 'versionId'>
 
 export interface NewObject {
   name: string
   pieces: readonly Uint8Array[]
   sizeBytes: number
-  /** In hexadecimal digits. */
+  /** The SHA-256 hash of the object, in hex. */
   sha256: string
 }
 
 export interface ObjectPutOptions extends AbortOptions {
   limit?: BandwidthLimit
-  /** Locks the object in COMPLIANCE mode. */
+  /** If set, the object is locked in COMPLIANCE mode until this time. */
   lockUntilMs?: number | undefined
 }
 
 /**
- * All methods throw UNAVAILABLE if the store is away or silent, PERMISSION_DENIED if it refuses the login, and
+ * A bucket or folder that stores a vault's objects. All methods throw UNAVAILABLE if the store is
+ * unreachable or not responding, PERMISSION_DENIED if it rejects the credentials, and
  * RESOURCE_EXHAUSTED if it is full.
  */
 export interface ObjectStore {
-  /** Decides how long failed requests are repeated. */
+  /** The retry policy, which decides how long failed requests are retried. */
   readonly patience: Patience
-  /** True if the login may not list versions. Then listings have only the latest ones. */
+  /**
+   * True if the credentials don't allow listing versions. Listings then contain only the latest
+   * version of each object.
+   */
   readonly hidesVersions?: boolean
-  /** Creates the bucket or folder if it is missing. */
+  /** Creates the bucket or folder if it doesn't exist. */
   create(options: StoreCreateOptions): Promise<void>
-  /** All versions whose names begin with `folder`, also those behind delete markers. Of each name, the oldest is first. */
+  /**
+   * Lists all object versions whose names start with `folder`, including those hidden by delete
+   * markers. The versions of each object are ordered oldest first.
+   */
   list(folder: string, options: AbortOptions): Promise<StoredVersion[]>
-  /** Asks for one object by its name. Undefined if the store lacks it. @throws READ_REFUSED */
+  /**
+   * Looks up one object by name. Returns undefined if the store doesn't have it.
+   *
+   * @throws READ_REFUSED if the store refuses to say
+   */
   find(name: string, options: AbortOptions): Promise<StoredVersion | undefined>
   /**
-   * The bytes from `start` up to `end` (exclusive).
+   * Reads the bytes from `start` up to but not including `end`.
    *
-   * @throws DATA_LOSS only if the store says that the object is gone or shorter; READ_REFUSED for any other answer
+   * @throws DATA_LOSS only if the store reports that the object is gone or too short
+   * @throws READ_REFUSED for any other error response
    */
   read(object: ObjectRef, start: number, end: number, options: AbortOptions): Promise<Buffer>
-  /** Resolves when the object is durable. */
+  /** Uploads an object, and resolves once it is durable. */
   put(object: NewObject, options: ObjectPutOptions): Promise<StoredVersion>
-  /** Locks a version in COMPLIANCE mode at least until then. @throws FAILED_PRECONDITION without Object Lock */
+  /**
+   * Locks an object version in COMPLIANCE mode until at least `untilMs`.
+   *
+   * @throws FAILED_PRECONDITION if Object Lock is not available
+   */
   lock(object: StoredVersion, untilMs: number, options: AbortOptions): Promise<void>
-  /** The time by the clock of the store. A wrong clock of this machine must not lock anything for years. */
+  /**
+   * Returns the current time by the store's clock. Locks are based on it, so that a wrong local
+   * clock can't lock objects for years.
+   */
   now(): number
   close(): void
 }
 
-/** A store with its method for deletion. Every store is one, but only the executor sees it as such. */
+/**
+ * A store that also exposes deletion. Every store implements this, but only the executor uses it
+ * through this type.
+ */
 export interface DeletingStore extends ObjectStore {
-  /** Deletes one version. @returns undefined if the version is gone now, or else the end of the lock that keeps it */
+  /**
+   * Deletes one version of an object.
+   *
+   * @returns undefined if the version is gone, or the expiry time of the lock that prevented the
+   *   deletion
+   */
   remove(object: StoredVersion, options: AbortOptions): Promise<number | undefined>
 }
 
-/** Returns the same store with its method for deletion. Only `tasks/executor.ts` may call this. */
+/** Casts a store to the type that allows deletion. Only `tasks/executor.ts` may call this. */
 export function withDeletion(store: ObjectStore): DeletingStore {
   return store as DeletingStore
 }
 
-/** The error for a store that answers, but withholds something: UNAVAILABLE, with the reason READ_REFUSED. */
+/**
+ * Creates the error for a store that responds but withholds data: UNAVAILABLE with the reason
+ * READ_REFUSED.
+ */
 export function refusal(message: string, options: { hint: string; cause?: unknown }): DpsError {
   return new DpsError('UNAVAILABLE', message, { ...options, reason: 'READ_REFUSED' })
 }
 
+/**
+ * Checks whether an error means that the store responded, but withheld an object or part of a
+ * listing.
+ */
 export function isRefusal(error: unknown): error is DpsError {
   return error instanceof DpsError && error.reason === 'READ_REFUSED'
 }
 
+/** Returns the total size of these object versions, in bytes. */
 export function bytesOfVersions(versions: readonly StoredVersion[]): number {
   return versions.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
 }
 
 export interface StoreCreateOptions extends AbortOptions {
   isLocked: boolean
-  /** Throws NOT_FOUND instead of creating a bucket. */
+  /** If true, a missing bucket is not created, and NOT_FOUND is thrown instead. */
   needsBucket?: boolean | undefined
-  /** Throws FAILED_PRECONDITION if the folder has anything that a vault doesn't have. */
+  /**
+   * If true, FAILED_PRECONDITION is thrown if the folder contains anything that doesn't belong to a
+   * vault.
+   */
   needsEmptyFolder?: boolean | undefined
 }

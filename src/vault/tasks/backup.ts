@@ -1,6 +1,22 @@
 /**
- * Uploads what the vault lacks of the newest sealed state, and last the snapshot. Nothing has to be resumed after a
- * crash: the next backup finds the packs that have arrived, on any member.
+ * The `backup` task. It uploads whatever the vault is missing of the newest sealed state, and then
+ * writes a snapshot.
+ *
+ * The snapshot is written after everything that it refers to is durable, and is recorded in the
+ * replicated state only after it has been read back. A crash therefore leaves nothing but
+ * unreferenced packs. No progress has to be saved either: the next backup, on any member, lists the
+ * packs that were uploaded and skips their blobs.
+ *
+ * A normal backup is incremental. It compares the new tree with that of the last snapshot, and
+ * examines only the files that changed. That is valid only if the last snapshot is known to be
+ * intact, which the local index records as `verified`. Otherwise, for example on a new writer or
+ * after the loss of a pack, the backup first surveys all snapshots and uploads again whatever is
+ * missing and the cluster still has.
+ *
+ * Before it writes the snapshot, the backup confirms that the packs that it reused still exist, and
+ * that this node is still the writer and this cluster still the owner. The first backup also does a
+ * test restore. A file that the cluster can't read doesn't fail the backup. It is listed in the
+ * snapshot as missing, and later backups try it again.
  */
 
 import { batches, DpsError, delay } from '../../base/index.js'
@@ -51,14 +67,23 @@ import { rollbackOf, type VaultTurn } from './turn.js'
 
 type States = Awaited<ReturnType<History['openStates']>>['store']
 
-/** A majority may have signed a block before this member has computed its pages. */
+/**
+ * How long to wait for the pages of the newest block. A quorum may have signed the block before
+ * this member has computed them.
+ */
 const STATE_WAIT_MS = 60_000
 const STATE_POLL_MS = 50
 const VERIFIED_AT_ONCE = 64
-/** What a snapshot takes at least: its object, and the padding of three packs. */
+/**
+ * The minimum space that a snapshot takes, in bytes: its own object, and the padding of three
+ * packs.
+ */
 const SNAPSHOT_BYTES = 4 * PART_BYTES
 
-/** If a person has asked for it, it lists all packs, and includes all changes until now. */
+/**
+ * Backs up the newest sealed state to the vault. If the user requested the backup, it lists all
+ * packs, and first seals a new state so that all changes up to now are included.
+ */
 export async function backup(
   turn: VaultTurn,
   { isAsked, verify = [] }: TaskOptions,
@@ -88,9 +113,10 @@ export async function backup(
     await reviewColdFiles(turn)
     if (repository.losses === losses)
       await repository.index.setNote('verified', turn.vault.state.newest!.name)
-    // A review that fails must not fail each later backup. The daily prune repeats it.
+    // Scheduled backups don't retry a failed review, because it could fail every one of them. The
+    // daily prune retries it.
     const isUnreviewed = !isVerified || hasUnreviewedBranch(turn, { retries: isAsked === true })
-    // A person may have put the files of a lost branch back.
+    // The user may have restored the files of a diverged branch, which clears the warning.
     if (isUnreviewed || (isAsked && turn.vault.state.branchWarning))
       await reviewBranches(turn, (own) => Survey.of(turn, own, local), found.snapshots)
   } finally {
@@ -98,7 +124,10 @@ export async function backup(
   }
 }
 
-/** Downloads files from the vault, past the reader's cache, and reports those that are intact. */
+/**
+ * Downloads files from the vault, bypassing the reader's cache, and adds the intact ones to the
+ * report.
+ */
 async function verifyFiles(turn: VaultTurn, cids: readonly string[]): Promise<void> {
   const { settings } = turn.vault
   const intact: string[] = []
@@ -115,7 +144,10 @@ async function verifyFiles(turn: VaultTurn, cids: readonly string[]): Promise<vo
   turn.report.verified = { cids: intact, location }
 }
 
-/** Whether a snapshot has the settings without which a rebuild would bring back other files. */
+/**
+ * Checks whether a snapshot was taken with the current values of the settings that determine which
+ * files a rebuild restores.
+ */
 export function hasSettings(mark: SnapshotMark | undefined, settings: VaultSettings): boolean {
   return (
     mark?.paths.join('\0') === settings.paths.join('\0') &&
@@ -125,19 +157,22 @@ export function hasSettings(mark: SnapshotMark | undefined, settings: VaultSetti
 }
 
 interface Found {
-  /** The newest snapshot, if the vault has all that it should have of it. */
+  /** The newest snapshot, if it is intact and can serve as the base of an incremental backup. */
   base: SnapshotMark | undefined
-  /** The highest one in the vault. */
+  /** The highest sequence number of any snapshot in the vault. */
   sequence: number
-  /** Set if they were read. */
+  /** The vault's snapshots, if they had to be read. */
   snapshots?: readonly VaultSnapshot[]
 }
 
-/** Compares all snapshots with the packs, and copies again what is missing and the cluster still has. */
+/**
+ * Checks all snapshots against the packs, and uploads again any missing data that the cluster still
+ * has.
+ */
 async function repair(turn: VaultTurn, local: LocalPages): Promise<Found> {
   const { repository, report, options } = turn
   const { newest, damage, checkedAtMs } = turn.vault.state
-  // A check in between may have found more.
+  // A check that ran in the meantime may have found more corruption.
   const isTreated = () => turn.vault.state.checkedAtMs === checkedAtMs
   const { snapshots, unreadable } = await repository.snapshots(options)
   const sequence = Math.max(newest?.sequence ?? 0, snapshots.at(-1)?.sequence ?? 0)
@@ -173,7 +208,7 @@ async function repair(turn: VaultTurn, local: LocalPages): Promise<Found> {
   const after = await Survey.of(turn, snapshots, local)
   for (const { path } of after.lostFiles.values())
     addProblem(report, path, "the vault has lost it, and the cluster can't send it again")
-  // The next prune gets rid of the damaged packs.
+  // Make a prune due, so that it removes the corrupt packs.
   await turn.note({ damage: damageOf(report.findings, after, isTreated()), prunedAtMs: 0 })
   return { base: undefined, sequence, snapshots }
 }
@@ -194,12 +229,13 @@ async function copyState(
   const block = await newestState(turn, view, states)
   const pages: PageSource = { get: (name) => repository.index.pages.get(name) ?? states.get(name) }
   const before = base && (await readBase(turn, view, states, base, block))
-  // Without a base, everything is compared with the vault from here on.
+  // Without a base, everything is compared with the vault from here on, so earlier losses don't
+  // matter.
   const losses = before ? lossesOfBase : repository.losses
   const packer = await turn.packer()
   const files = new CoveredFiles(pages, block, scope)
   const change = before && (await changeSince(turn, pages, before, files))
-  // Only a walk through all files finds the paths of the missing ones, for the report.
+  // The report needs the paths of the missing files, and only a walk through all files finds them.
   const isKnown = change && (before.missing.length === 0 || !(isAsked || change.removesMissing))
   const { doneBytes } = turn
   const nested = new NestedVaults(files.state, scope)
@@ -211,7 +247,8 @@ async function copyState(
     isKnown ? change : undefined,
     nested,
   )
-  // Until all members are updated, the state can't record them, and nobody could act on the alert.
+  // Until all members are updated, the state can't record nested vaults, and the user couldn't act
+  // on the alert.
   const nestedVaults = readFeatureLevel(view) >= EXCLUSIONS_LEVEL ? nested.locations : []
   const newBytes = turn.doneBytes - doneBytes
   const pagesBytes = await copyPages(
@@ -227,13 +264,14 @@ async function copyState(
     base?.height === block.height && hasSettings(base, settings) && base.missing === missing.length
   if (isUnchanged) return writeCatalog(turn, { state: { nestedVaults } })
   const rules = keepingRulesOf(view)
-  // After a take-over, the vault's first backup has sampled the files already. Another sample would wait behind the
-  // downloads of a rebuild, and delay the snapshot.
+  // After a take-over, the vault's first backup has already sampled the files. Another sample would
+  // queue behind the downloads of a rebuild and delay the snapshot.
   const readsFiles = sequence === 0
   if (state.newest === undefined) await checkRestorable(turn, { block, ...scope }, { readsFiles })
-  // A writer that was replaced must not add a snapshot: its packs may have been pruned.
+  // This read also checks the fencing token. A replaced writer must not add a snapshot, because its
+  // packs may have been pruned.
   const clusterLevel = readFeatureLevel(await turn.view())
-  // A cluster of one may exclude folders a moment before its level is raised.
+  // A single-node cluster may exclude folders just before its feature level is raised.
   const level = excludes ? Math.max(clusterLevel, EXCLUSIONS_LEVEL) : clusterLevel
   await turn.checkOwner()
   const shared = { sequence: sequence + 1, ...scope, ...(isOverflow && { isOverflow }) }
@@ -257,7 +295,7 @@ async function copyState(
     timeMs: block.timeMs,
     missing: missing.length,
   }
-  // A file that was changed in place, or moved, has both left and come.
+  // A file that was edited in place or moved counts as both removed and added.
   const removedBytes = (change?.removedBytes ?? 0) - (isKnown ? addedBytes - newBytes : 0)
   await noteSnapshot(turn, newest, Math.max(0, removedBytes) + 2 * pagesBytes + SNAPSHOT_BYTES)
   await writeCatalog(turn, {
@@ -270,14 +308,20 @@ async function copyState(
   })
 }
 
-/** At each backup, because disks are added and mounted elsewhere. */
+/**
+ * Records whether the vault shares a disk with the node's own data. Every backup checks this,
+ * because disks can be added or remounted.
+ */
 async function noteDisk(turn: VaultTurn): Promise<void> {
   const { settings, state } = turn.vault
   const isOnOwnDisk = !isInS3(settings) && (await turn.member.isOnOwnDisk(settings.location))
   if (isOnOwnDisk !== (state.isOnOwnDisk === true)) await turn.note({ isOnOwnDisk })
 }
 
-/** Reads the last snapshot, and those of its pages that this member no longer has. Undefined if that fails. */
+/**
+ * Reads the last snapshot as the base for an incremental backup, and downloads any of its pages
+ * that this member no longer has. Returns undefined if it can't be used.
+ */
 async function readBase(
   turn: VaultTurn,
   view: View,
@@ -305,11 +349,11 @@ async function readBase(
 
 interface Change {
   base: CoveredFiles
-  /** The files that the last snapshot lacks. */
+  /** The files that are missing from the last snapshot. */
   missing: FileId[]
-  /** Whether one of them has left a path. */
+  /** True if one of the missing files has since been removed from a path. */
   removesMissing: boolean
-  /** The size of the files that have left a path. */
+  /** The total size, in bytes, of the files that have been removed from a path. */
   removedBytes: number
 }
 
@@ -336,8 +380,12 @@ async function changeSince(
 }
 
 /**
- * @param change without it, all files are compared with the vault
- * @returns `missing` as in {@link SnapshotFields}, and the size of the files that were compared
+ * Uploads the files that the snapshot covers and the vault doesn't have yet.
+ *
+ * @param change the changes since the last snapshot. Without it, all files are compared with the
+ *   vault.
+ * @returns `missing` as in {@link SnapshotFields}, and the total size of the files that were
+ *   compared
  */
 async function copyCovered(
   turn: VaultTurn,
@@ -366,7 +414,7 @@ async function copyCovered(
       `there is no such folder any more; choose the folders again: dps-node vault set ${turn.vault.name} --path FOLDER`,
     )
   for (const [{ fileId, path }, reason] of await copyFiles(turn, wanted())) {
-    // The parts of an upload end with it.
+    // The parts of an upload are temporary, so they don't count as missing.
     if (isUploadPath(path())) continue
     missing.add(formatCid(cidOfBytes(fileId)))
     addProblem(report, path(), reason)
@@ -375,8 +423,11 @@ async function copyCovered(
 }
 
 /**
- * @param losses those of the repository when the comparison began. A later one may concern a file that has not changed
- * @throws UNAVAILABLE if the store may lack a pack because of which a blob was not uploaded
+ * Confirms that the existing packs that this backup reused are still intact.
+ *
+ * @param losses the repository's loss counter at the start of the comparison. A later loss may
+ *   affect a file that has not changed.
+ * @throws UNAVAILABLE if the store may have lost a pack whose blobs the backup skipped
  */
 async function confirmReliedOn(
   { repository, vault, options }: VaultTurn,
@@ -392,7 +443,11 @@ async function confirmReliedOn(
   })
 }
 
-/** @returns the size of the pages that the vault lacked */
+/**
+ * Uploads the metadata pages of a state that the vault doesn't have yet.
+ *
+ * @returns the total size of those pages, in bytes
+ */
 async function copyPages(
   turn: VaultTurn,
   states: States,
@@ -425,7 +480,12 @@ async function copyPages(
   return newBytes
 }
 
-/** @param known the blobs of an earlier snapshot of this chain */
+/**
+ * Uploads the history blocks up to `height` in blobs of a fixed number of blocks. The remaining
+ * blocks are returned for the snapshot itself.
+ *
+ * @param known the digests of the blobs that an earlier snapshot of the same chain uses
+ */
 async function copyChain(
   turn: VaultTurn,
   view: View,
@@ -451,7 +511,11 @@ async function copyChain(
   }
 }
 
-/** @throws UNAVAILABLE if this member doesn't get its pages */
+/**
+ * Waits until this member has the pages of the newest history block, and returns that block.
+ *
+ * @throws UNAVAILABLE if the pages don't arrive in time
+ */
 async function newestState(
   { options }: VaultTurn,
   view: View,

@@ -1,6 +1,6 @@
 /**
- * Finds the files that only a lost branch of the history has. Such a branch is a past that this cluster has left,
- * because it was set back, or rebuilt from an earlier snapshot.
+ * Finds the files that exist only in a diverged branch of the history. A branch diverges when the
+ * cluster is rolled back, or is rebuilt from an earlier snapshot.
  */
 import { createHash, hash } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
@@ -23,40 +23,50 @@ import { NAMED_MAX, some } from './report.js'
 import type { Survey } from './survey.js'
 import type { VaultTurn } from './turn.js'
 
-/** Paths in a list of losses. */
+/** Maximum number of paths in a list of losses. */
 const PATHS_MAX = 100
-/** Limits the record of the vault. */
+/**
+ * Maximum length of a path in a warning. It limits the size of the vault's record in the replicated
+ * state.
+ */
 const HINTED_CHARS_MAX = 500
-/** The note of a review that has not ended. */
+/** The value of the `branches` note while a review has started but not finished. */
 const BEGUN = 'begun'
 
 export const HIDDEN_TEXT = 'perhaps files whose names are in damaged lists'
 
 interface BranchFiles extends OrphanedFiles {
-  /** By the id of a snapshot: the deepest path that contains those of its files which no later one has. */
+  /**
+   * For each snapshot id, the deepest path that contains all of the orphaned files that no later
+   * snapshot has.
+   */
   readonly tops: ReadonlyMap<string, string>
 }
 
 interface Sources {
-  /** All files of these snapshots count. */
+  /** Snapshots whose files are all candidates. */
   ends: readonly VaultSnapshot[]
-  /** The files of these count only if a catalog holds them. */
+  /** Snapshots whose files are candidates only if a catalog holds them. */
   others?: readonly VaultSnapshot[]
-  /** The files of these don't count. */
+  /** Snapshots whose files are not reported. */
   ignored?: readonly VaultSnapshot[]
   catalogs: readonly Catalog[]
 }
 
-/** Whether a snapshot belongs to this cluster's history, and not to a branch that it has left through a rollback or a rebuild. */
+/**
+ * Checks whether a snapshot belongs to this cluster's history, rather than to a branch that it has
+ * left through a rollback or a rebuild.
+ */
 export function isOfChain(view: Getter, { block }: VaultSnapshot): boolean {
   return blockAt(view, block.height)?.hash === blockHash(formatBlock(block))
 }
 
 /**
- * Finds the files of some snapshots and catalogs that neither the drive nor a kept snapshot has. All lists of snapshots
- * have the oldest first.
+ * Finds the files in the given snapshots and catalogs that are in neither the drive nor any kept
+ * snapshot. All lists of snapshots must be ordered oldest first.
  *
- * @param surveyKept returns a survey of the kept snapshots, to which this adds marks. It is not called if there is nothing to look for
+ * @param surveyKept returns a survey of the kept snapshots, to which this function adds marks. It
+ *   is not called if there is nothing to search for.
  */
 export async function findBranchFiles(
   turn: VaultTurn,
@@ -99,9 +109,10 @@ export async function findBranchFiles(
 }
 
 /**
- * Whether the vault has snapshots or catalogs of others that {@link reviewBranches} has not seen. It sends no request.
+ * Checks whether the vault has foreign snapshots or catalogs that {@link reviewBranches} has not
+ * examined yet. It sends no request to the store.
  *
- * @param retries false if a review that was interrupted doesn't count
+ * @param retries if false, an interrupted review is treated as done
  */
 export function hasUnreviewedBranch(turn: VaultTurn, { retries = true } = {}): boolean {
   const reviewed = turn.repository.index.note('branches') ?? ''
@@ -109,10 +120,12 @@ export function hasUnreviewedBranch(turn: VaultTurn, { retries = true } = {}): b
 }
 
 /**
- * Begins, renews or ends the warning about files that only a lost branch has.
+ * Raises, updates or clears the warning about files that exist only in a diverged branch of the
+ * history.
  *
- * @param surveyOwn returns a survey of these snapshots, which are those of this cluster's history. It may get more marks
- * @param known the snapshots, if the task has read them
+ * @param surveyOwn returns a survey of the given snapshots, which are those in this cluster's
+ *   history. More marks may be added to it.
+ * @param known the vault's snapshots, if the task has already read them
  */
 export async function reviewBranches(
   turn: VaultTurn,
@@ -128,7 +141,8 @@ export async function reviewBranches(
   const view = await turn.view()
   const kept = snapshots.filter((each) => isOfChain(view, each))
   const lost = snapshots.filter((each) => !kept.includes(each))
-  // A file that only an earlier snapshot of a branch has was removed there, and expires as usual.
+  // A file that is only in an earlier snapshot of a branch was deleted in that branch, so it
+  // expires as usual.
   const last = await historyEnds(turn, lost)
   const ends = lost.filter((each) => last.includes(each))
   const ignored = lost.filter((each) => !last.includes(each))
@@ -140,6 +154,7 @@ export async function reviewBranches(
   await repository.index.setNote('branches', foreignWork(turn))
 }
 
+/** Describes, for the user, a number of cold files that no snapshot lists. */
 export function namelessText(count: number): string {
   return `${plural(count, 'cold file or part of one', 'cold files or parts of them')} that no snapshot names`
 }
@@ -170,14 +185,20 @@ function warningOf(
   }
 }
 
-/** Empty if the vault has only the work of this cluster. */
+/**
+ * Returns a fingerprint of the vault's foreign snapshots and catalogs. It is empty if this cluster
+ * wrote everything in the vault.
+ */
 function foreignWork(turn: VaultTurn): string {
   const unknown = turn.repository.names('snapshots').length - turn.vault.state.snapshots
   const holders = foreignCatalogs(turn).valid.filter(({ holds }) => holds.length > 0)
   return [...holders.map(({ name }) => name).sort(), ...(unknown === 0 ? [] : [unknown])].join()
 }
 
-/** The contents that the catalogs hold and the drive lacks, by their ids in hexadecimal digits. */
+/**
+ * Returns the files and segments that the catalogs hold but the drive doesn't have, keyed by their
+ * ids in hex.
+ */
 async function heldContents(
   turn: VaultTurn,
   catalogs: readonly Catalog[],
@@ -195,7 +216,7 @@ function hexOf(fileId: FileId): string {
   return Buffer.from(fileId).toString('hex')
 }
 
-/** Empty for the root. */
+/** Returns the longest common ancestor of two paths, or an empty string if that is the root. */
 function commonPath(a: string, b: string): string {
   const [names, others] = [a.split('/'), b.split('/')]
   const end = names.findIndex((name, at) => name !== others[at])
@@ -203,8 +224,9 @@ function commonPath(a: string, b: string): string {
 }
 
 /**
- * The last snapshot, and the last complete one, of each branch of the history. Rebuilds and set-backs make branches.
- * These snapshots may have files that no other one has, although nobody has removed them.
+ * Returns the last snapshot and the last complete snapshot of each branch of the history. Rebuilds
+ * and rollbacks create branches. These snapshots may contain files that no other snapshot has, even
+ * though nobody deleted them.
  */
 export async function historyEnds(
   turn: VaultTurn,
@@ -212,12 +234,15 @@ export async function historyEnds(
 ): Promise<VaultSnapshot[]> {
   const { repository, options } = turn
   const view = await turn.view()
-  /** `notes` are the blocks of another branch. They are undefined for this cluster's own. */
+  /**
+   * `notes` has the history blocks of a diverged branch. It is undefined for this cluster's own
+   * branch.
+   */
   const ends: { end: VaultSnapshot; notes: string[] | undefined }[] = []
   for (const snapshot of snapshots.toSorted((a, b) => a.block.height - b.block.height).reverse()) {
     const { block, missing } = snapshot
     const isOwn = isOfChain(view, snapshot)
-    // Another branch may be given up, so it replaces no snapshot of this cluster's own.
+    // The user may give up another branch, so its snapshots never supersede this cluster's own.
     const later = ends.filter(({ notes }) =>
       isOwn ? notes === undefined : notes?.[block.height - 1]?.startsWith(formatBlock(block)),
     )

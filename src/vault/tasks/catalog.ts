@@ -1,7 +1,8 @@
 /**
- * Keeps the cluster's catalog in the vault. Two clusters share no state, so the order of their steps protects them:
- * this one writes its catalog and then looks for a take-over; one that takes over adds its key and then reads the
- * catalogs. At least one of them sees the other.
+ * Maintains the cluster's catalog in the vault. Two clusters share no state, so only the order of
+ * their steps protects them from each other. The owner writes its catalog and then checks for a
+ * take-over. A cluster that takes over adds its key and then reads the catalogs. At least one of
+ * them therefore sees the other.
  */
 import { readAhead, toDpsError } from '../../base/index.js'
 import { digestHex, sha256 } from '../../content/index.js'
@@ -23,36 +24,54 @@ import { isObjectName } from '../format/envelope.js'
 import { REQUESTS_AT_ONCE } from '../repository/objects.js'
 import type { VaultTurn } from './turn.js'
 
-/** Enough to notice a listing that is cut. With all of them, each backup would cost as much as the vault is large. */
+/**
+ * Maximum number of packs in the sample that a catalog lists. It is enough to detect a truncated
+ * listing. Listing all packs would make the cost of every backup grow with the size of the vault.
+ */
 const SAMPLED_PACKS = 256
 const SAMPLED_FROM_PACKS = 1000
-/** At least one batch of retired objects. */
+/**
+ * Maximum number of packs that a catalog announces for deletion. It must cover at least one batch
+ * of retired objects.
+ */
 const DELETING_MAX = 1000
-/** Limits the record of the vault. A catalog that arrives after this many further failed writes counts as foreign. */
+/**
+ * Maximum number of unconfirmed catalog uploads to remember, which limits the size of the vault's
+ * record. A catalog that arrives after this many more failed writes is treated as foreign.
+ */
 const PENDING_MAX = 32
-/** Each step of cooling adds a hold list. This many short ones are merged, so that catalogs don't grow with the steps. */
+/**
+ * Number of short hold lists at which they are merged. Each offloading step adds a list, so
+ * catalogs would otherwise keep growing.
+ */
 const MERGED_LISTS = 64
 const SHORT_LIST_BYTES = 16 * 1024
 
 interface CatalogChanges {
-  /** Contents that are about to become cold. */
+  /** The files and segments that are about to become cold, and must be added to the hold lists. */
   held?: AsyncIterable<FileId> | Iterable<FileId>
-  /** Ends the holds of contents that are no longer cold. It reads the records of all contents. */
+  /**
+   * If true, the hold lists are rebuilt without the files that are no longer cold. This scans all
+   * content records.
+   */
   isCompacted?: boolean
-  /** Recorded once the catalog counts. */
+  /** Changes to the vault's state that are committed together with the new catalog. */
   state?: Partial<VaultState>
 }
 
 /**
- * Writes a catalog unless the vault has an equal one. When it resolves, the prune of every cluster honours it.
+ * Writes the cluster's catalog to the vault, unless an identical one is already there. Once this
+ * resolves, every cluster's prune respects the catalog.
  *
- * @throws FAILED_PRECONDITION if another cluster has taken over, and the errors of the store
+ * @throws FAILED_PRECONDITION if another cluster has taken over the vault, and any error from the
+ *   store
  */
 export async function writeCatalog(turn: VaultTurn, changes: CatalogChanges = {}): Promise<void> {
   const { repository, options } = turn
   const packer = await turn.packer()
   const current = ownCatalog(turn)
-  // An older copy may have purged bytes again, and lack the locks.
+  // If the store was rolled back to an older copy, it may contain purged data again and be missing
+  // its locks.
   const undone = turn.lacksCatalog && { purges: '', lockedUntilMs: 0 }
   const holds = await writeHolds(turn, changes)
   const retired = retiredObjects(await turn.view(), turn.vault.id).flat()
@@ -68,14 +87,16 @@ export async function writeCatalog(turn: VaultTurn, changes: CatalogChanges = {}
   const isNeeded =
     fields.replaces.length > 1 || !(isEqual('holds') && isEqual('objects') && isEqual('deleting'))
   let { catalog, pendingCatalogs } = turn.vault.state
-  // The upload of an interrupted write may still arrive, also after an earlier attempt of it was deleted.
+  // The upload of an interrupted write may still arrive, even after an earlier attempt at it was
+  // deleted.
   pendingCatalogs = pendingCatalogs.filter(
     (name, at, { length }) => at >= length - PENDING_MAX || fields.replaces.includes(name),
   )
   if (isNeeded) {
     const object = await packer.seal('catalogs', fields)
     catalog = object.name
-    // After a crash, it must not pass for the catalog of another cluster.
+    // Record the name first, so that the catalog is not mistaken for another cluster's after a
+    // crash.
     await turn.note({ pendingCatalogs: [...pendingCatalogs, catalog] })
     await packer.put(object)
     await repository.readCatalog(catalog, options)
@@ -94,29 +115,40 @@ export async function writeCatalog(turn: VaultTurn, changes: CatalogChanges = {}
   )
 }
 
-/** A full vault takes no catalog, and must still get room. Some providers report that as a missing right. */
+/**
+ * Ignores the errors of a full store, and rethrows all others. A full vault can't accept a new
+ * catalog, but must still be pruned. Some providers report a full store as a permission error.
+ */
 export function unlessFull(error: unknown): void {
   if (!['RESOURCE_EXHAUSTED', 'PERMISSION_DENIED'].includes(toDpsError(error).code)) throw error
 }
 
-/** Whether the catalog may name packs that were deleted, because the store was too full for a new one. */
+/**
+ * Checks whether the current catalog may list packs that have been deleted, because the store was
+ * too full to accept a new catalog.
+ */
 export function isCatalogStale({ catalog, pendingCatalogs }: VaultState): boolean {
   return pendingCatalogs.includes(catalog)
 }
 
-/** It lasts until the next catalog. */
+/** Marks the current catalog as stale, until the next catalog is written. */
 export async function noteCatalogStale(turn: VaultTurn): Promise<void> {
   const { state } = turn.vault
   if (state.catalog !== '' && !isCatalogStale(state))
     await turn.note({ pendingCatalogs: [...state.pendingCatalogs, state.catalog] })
 }
 
-/** Undefined if there is none yet, or it can't be read. */
+/**
+ * Returns this cluster's current catalog, or undefined if there is none yet or it can't be read.
+ */
 export function ownCatalog({ repository, vault }: VaultTurn): Catalog | undefined {
   return repository.catalogs.get(vault.state.catalog)
 }
 
-/** The catalogs of former clusters, and of a past that this one has left. */
+/**
+ * Returns the catalogs that previous clusters or diverged branches wrote, grouped into valid,
+ * obsolete and unreadable ones.
+ */
 export function foreignCatalogs(turn: VaultTurn) {
   const { repository } = turn
   const replaced = new Set([...repository.catalogs.values()].flatMap(({ replaces }) => replaces))
@@ -140,7 +172,11 @@ function isOwn({ vault: { state } }: VaultTurn, name: string): boolean {
   return name === state.catalog || state.pendingCatalogs.includes(name)
 }
 
-/** @returns the digests of the hold lists. The new ones were read back */
+/**
+ * Uploads the hold lists for a new catalog, and verifies the new ones by reading them back.
+ *
+ * @returns the digests of all hold lists
+ */
 async function writeHolds(
   turn: VaultTurn,
   { held, isCompacted = false }: CatalogChanges,
@@ -150,7 +186,8 @@ async function writeHolds(
   const former = ownCatalog(turn)?.holds
   const isSound = former?.every((name) => repository.has('tree', Buffer.from(name, 'hex')))
   const isContinued = isSound && !isCompacted
-  // A cold file that a corrupt table hides would lose its hold.
+  // Verify the local database first, because a cold file that is hidden by a corrupt table would
+  // lose its hold.
   if (!isContinued) await (await turn.view()).checkFiles?.()
   const holds = new Set(isContinued ? former : [])
   const add = async (bytes: Buffer) => {
@@ -169,7 +206,11 @@ async function writeHolds(
   return [...holds]
 }
 
-/** If there are many short lists, removes some of them from `holds`. @returns one list with all of their contents */
+/**
+ * Merges short hold lists if there are many of them, and removes the merged ones from `holds`.
+ *
+ * @returns the combined list, or undefined if nothing was merged
+ */
 async function takeShortLists(
   { repository, options }: VaultTurn,
   holds: Set<string>,
@@ -187,7 +228,10 @@ async function takeShortLists(
   return encodeHoldList(lists.flat())
 }
 
-/** The contents that are cold in a vault, by default in that of the turn. */
+/**
+ * Yields the ids of all files and segments that are cold in a vault. The default is the vault that
+ * the task is working on.
+ */
 export async function* coldContents(
   turn: VaultTurn,
   vault = turn.vault.name,
@@ -200,7 +244,8 @@ export async function* coldContents(
 
 async function namedObjects(turn: VaultTurn): Promise<string[]> {
   const { repository } = turn
-  // From the end, where listings are cut. An odd step also notices one that lacks every second name.
+  // Sample the last packs, because that is where listings get truncated. An odd step also detects a
+  // listing that omits every second name.
   const packs = await repository.index.lastPacks(SAMPLED_FROM_PACKS)
   const step = Math.ceil(packs.length / SAMPLED_PACKS) | 1
   const sample = packs.filter((_, at) => at % step === 0)

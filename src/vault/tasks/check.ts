@@ -1,4 +1,7 @@
-/** Finds damage in a vault, by trying what a restore would do. It changes nothing there: the next backup repairs. */
+/**
+ * The `check` task, which finds corruption in a vault by doing what a restore would do. It doesn't
+ * modify the vault; the next backup does the repairs.
+ */
 
 import { randomInt } from 'node:crypto'
 import { plural } from '../../base/index.js'
@@ -16,18 +19,31 @@ import { reinstateIfNeeded } from './retired.js'
 import { Survey } from './survey.js'
 import { rollbackOf, type VaultTurn } from './turn.js'
 
-/** About 1 GiB. Most providers charge for downloads. */
+/**
+ * Number of packs that a check downloads, which is about 1 GiB. It is limited because most
+ * providers charge for downloads.
+ */
 const SAMPLE_PACKS = 64
 const SAMPLE_FILES = 20
 const SAMPLE_FILE_BYTES = 64 * 2 ** 20
-/** The first backup reads only the beginnings of files. The first check follows a day later. */
+/**
+ * Number of bytes of each sampled file that the first backup reads back. The first full check
+ * follows a day later.
+ */
 const FIRST_FILE_BYTES = 2 ** 20
 const PATHLESS_TEXT =
   '. It has no path: a removed file or an earlier version counts until it expires; see: dps-node trash ls'
 
-/** What identifies the files of a snapshot, even before it is written. */
+/**
+ * The fields that determine which files a snapshot contains. They are known before the snapshot is
+ * written.
+ */
 type StateInScope = Pick<VaultSnapshot, 'block' | 'paths' | 'excludedPaths'>
 
+/**
+ * Verifies a vault, and records any corruption in its state. It reads all pack tables, a sample of
+ * the packs (or all of them with `all`), the metadata of every snapshot, and a sample of the files.
+ */
 export async function check(turn: VaultTurn, { all = false }: TaskOptions): Promise<void> {
   const { repository, report, options, member } = turn
   await turn.look({ isFull: true })
@@ -41,7 +57,8 @@ export async function check(turn: VaultTurn, { all = false }: TaskOptions): Prom
   const newest = snapshots.at(-1)
   if (newest !== undefined)
     report.files = (await restoreSample(turn, newest, SAMPLE_FILE_BYTES).catch(unlessDamaged)) ?? 0
-  // A backup in between may have found a loss among the files that the survey had passed.
+  // Survey again, because a backup in between may have found a loss among the files that the survey
+  // had already checked.
   if (repository.losses > losses || turn.vault.state.damage?.message !== damage)
     survey = await Survey.of(turn, snapshots)
   report.findings.unshift(...findingsOf(turn, survey, unreadable))
@@ -54,11 +71,12 @@ export async function check(turn: VaultTurn, { all = false }: TaskOptions): Prom
     addProblem(report, path, `the vault can't restore it${path.includes('/') ? '' : PATHLESS_TEXT}`)
   const surveyed = turn.vault.state.damage?.message
   await reviewColdFiles(turn, survey.lostFiles.values())
-  // The review may have paused for a backup, whose findings are newer than those of the survey.
+  // The review may have paused for a backup, whose findings are newer than the survey's.
   const newer = turn.vault.state.damage?.message === surveyed ? undefined : turn.vault.state.damage
   await turn.note({
     checkedAtMs: member.clock.now(),
-    // The next cooling reads all contents, and dates those with a cold rule that have no date.
+    // This makes the next offloading task scan all content records, and set any missing last-use
+    // times.
     datedPolicies: [],
     damage: damageOf(report.findings, survey, false) ?? newer,
   })
@@ -73,7 +91,8 @@ async function checkPacks(turn: VaultTurn, isAll: boolean): Promise<void> {
   ])
   for (const name of chosen) {
     await turn.pass({ needsObjects: false })
-    // A prune has deleted it meanwhile. The survey finds out if it was lost.
+    // A prune may have deleted the pack in the meantime. If it was lost instead, the survey detects
+    // that.
     if (!repository.isListed(name)) continue
     const bytes = await repository.readWhole(name, options)
     if (bytes && repository.index.pack(name)) repository.damaged.delete(name)
@@ -84,7 +103,11 @@ async function checkPacks(turn: VaultTurn, isAll: boolean): Promise<void> {
   report.packs = packs.length
 }
 
-/** @returns the number of files that were read without damage */
+/**
+ * Reads a random sample of a snapshot's files from the vault.
+ *
+ * @returns the number of files that were intact
+ */
 async function restoreSample(
   turn: VaultTurn,
   snapshot: StateInScope,
@@ -104,10 +127,11 @@ async function restoreSample(
 }
 
 /**
- * Reads a state that was just uploaded as a restore does, from a new listing: all names, and some tables and files.
+ * Tests that a newly uploaded state can be restored. Starting from a fresh listing, it reads all
+ * metadata pages and a sample of the pack tables and files.
  *
- * @param options.readsFiles false to download only the names and the tables
- * @throws UNAVAILABLE if the store doesn't send it back, and its other errors
+ * @param options.readsFiles if false, only the pages and tables are downloaded
+ * @throws UNAVAILABLE if the data can't be read back, and any other error from the store
  */
 export async function checkRestorable(
   turn: VaultTurn,
@@ -137,7 +161,10 @@ export async function checkRestorable(
   throw notKept(turn.vault.settings.location, 'the backup')
 }
 
-/** Reservoir sampling. The store can't foresee the choice. */
+/**
+ * Picks `count` random items by reservoir sampling. It uses a secure random source, so that the
+ * store can't predict the choice.
+ */
 async function sampleOf<T>(items: AsyncIterable<T> | Iterable<T>, count: number): Promise<T[]> {
   const sample: T[] = []
   let seen = 0
@@ -148,7 +175,11 @@ async function sampleOf<T>(items: AsyncIterable<T> | Iterable<T>, count: number)
   return sample
 }
 
-/** @param unreadable the names of snapshots */
+/**
+ * Returns a message for each kind of corruption or loss that was found in the vault.
+ *
+ * @param unreadable the names of the snapshots that could not be read
+ */
 export function findingsOf(
   turn: VaultTurn,
   survey: Survey,
@@ -156,7 +187,8 @@ export function findingsOf(
 ): string[] {
   const { lostFiles, brokenSnapshots, weakBlobs } = survey
   const paths = [...new Set([...lostFiles.values()].map(({ path }) => path))]
-  // Once a backup has replaced its blobs, a damaged pack only waits for the next prune.
+  // Once a backup has replaced its blobs, a corrupt pack is just waiting for the next prune, so it
+  // is not reported again.
   const isTreated = turn.vault.state.damage?.isTreated !== false
   const known = isTreated ? turn.vault.state.damagedPacks : []
   const damaged = [...turn.repository.damaged].filter((name) => !known.includes(name))
@@ -179,6 +211,10 @@ export function findingsOf(
   ].filter((each) => typeof each === 'string')
 }
 
+/**
+ * Combines findings into the `damage` record of the vault's state. Returns undefined if there are
+ * no findings.
+ */
 export function damageOf(
   findings: readonly string[],
   survey: Survey,

@@ -1,4 +1,7 @@
-/** Records which cold files a vault has lost, so that the health of every member counts them until they are mended. */
+/**
+ * Records which cold files a vault has lost, so that every member's health status includes them
+ * until they are repaired.
+ */
 
 import type { CID } from 'multiformats/cid'
 import { batches, toDpsError } from '../../base/index.js'
@@ -26,10 +29,12 @@ import { readBack } from './copy-files.js'
 import { CONTENTS_AT_ONCE, type VaultTurn } from './turn.js'
 
 /**
- * Examines the cold files among the suspects, and those that have a fault already. A fault ends only after a read-back.
- * It yields to other tasks, also inside a file.
+ * Checks the cold files among `suspects`, and those that already have a recorded fault, and updates
+ * their fault records. A fault is cleared only after the file has been read back. The review yields
+ * to other tasks, even in the middle of a file.
  *
- * @throws the errors of the vault's store. A vault that is away or refuses changes no record
+ * @throws any error from the vault's store. An unreachable store or a refused read doesn't change
+ *   any record.
  */
 export async function reviewColdFiles(
   turn: VaultTurn,
@@ -41,7 +46,7 @@ export async function reviewColdFiles(
   if (cids.length === 0) return
   let paths: ReturnType<typeof pathsOf> | undefined
   const hasPath = async (cid: CID) => {
-    // It reads all names.
+    // Look up the paths only once, because that scans the whole namespace.
     paths ??= pathsOf(view, cids, { ...options, limit: 1 })
     return (await paths).has(formatCid(cid))
   }
@@ -55,7 +60,8 @@ export async function reviewColdFiles(
       )
     changes.clear()
   }
-  // Another task may repair a file or find a loss during a pause. An older result must not overwrite that.
+  // Commit before pausing. Another task may repair a file or find a loss during the pause, and a
+  // stale result must not overwrite that.
   const pass = () => turn.pass({ beforePause: commit })
   for await (const some of batches(cids, CONTENTS_AT_ONCE)) {
     for (const cid of some) {
@@ -85,7 +91,11 @@ async function coldSuspects(
   return [...new Map(cids.map((cid) => [formatCid(cid), cid])).values()]
 }
 
-/** Asks the other vaults for only one blob. The next backup copies the rest from them, or stops at one that they lack. */
+/**
+ * Determines the fault of a cold file, or returns undefined if it is intact. Other vaults are asked
+ * only for the first missing blob. The next backup copies the rest from them, or stops at a blob
+ * that they don't have either.
+ */
 async function faultOf(
   turn: VaultTurn,
   view: View,
@@ -96,7 +106,8 @@ async function faultOf(
   const { losses } = repository
   const missing = await firstMissing(turn, root, pass)
   if (missing === undefined && (await readBack(turn, root.bytes, { pass }))) {
-    // A loss that was found during a pause may concern a part that had already been read.
+    // A loss that was found during a pause may affect a part of the file that had already been
+    // read.
     const isStale = turn.pauses > pauses && repository.losses > losses
     return isStale ? faultOf(turn, view, root, pass) : undefined
   }
@@ -110,7 +121,10 @@ async function faultOf(
   }
 }
 
-/** Downloads only manifests, and the chunks in damaged packs. */
+/**
+ * Returns the first block of a file that the vault can't provide, or undefined if there is none. It
+ * downloads only manifests, and chunks that are in corrupt packs.
+ */
 async function firstMissing(
   { repository, options }: VaultTurn,
   root: CID,

@@ -1,6 +1,7 @@
 /**
- * Moves contents into the cold tier, in steps. A step is uploaded, read back, named in the catalog, and only then
- * released. These stages of successive steps overlap, so both directions of the line are busy.
+ * The `cool` task, which offloads files to the cold tier in steps. Each step is uploaded, read
+ * back, added to the catalog, and only then released from the local disks. The stages of successive
+ * steps are pipelined, so that uploads and downloads run at the same time.
  */
 import { confirmedNow, DpsError, delay, SerialQueue, toDpsError } from '../../base/index.js'
 import {
@@ -24,18 +25,35 @@ import { deleteRetired } from './retired.js'
 import { date, dateUnlisted, lostTest, UndoneContents, waitingGroups } from './tiering.js'
 import type { VaultTurn } from './turn.js'
 
-/** After this many bytes, contents become cold although more are due, so that a full cluster gets room soon. */
+/**
+ * Target size of one offloading step, in bytes. Files are released after each step, so that a full
+ * cluster gets free space soon.
+ */
 const COOLED_BYTES = 256 * 2 ** 20
-/** One for each stage, and one that waits for the line. */
+/**
+ * Maximum number of steps in the pipeline: one in each stage, and one that is waiting to upload.
+ */
 const STEPS_AT_ONCE = 4
-/** Limits what a task keeps in the memory and on the disk. The next task goes on. */
+/**
+ * Maximum number of overflow steps in one task, which limits its memory and disk use. The next task
+ * continues the work.
+ */
 const OVERFLOW_STEPS_MAX = 64
-/** More than a step retires, so that those of times without deletions go too. */
+/**
+ * Number of retired batches to delete after each step. It is more than a step retires, so that any
+ * backlog shrinks.
+ */
 const DELETED_BATCHES = 2
-/** While steps are on their way, writers may bring enough for another one. */
+/**
+ * How often to check for a new step while others are in flight, because concurrent writes may have
+ * added enough data for one.
+ */
 const LOOK_MS = 100
 
-/** The holders are released only after every byte was read back from the vault, and the catalog names the content. */
+/**
+ * Moves the files that are due to cold storage. Their local copies are released only after every
+ * byte has been read back from the vault and the catalog lists them.
+ */
 export async function cool(turn: VaultTurn, request: TaskOptions): Promise<void> {
   const { member, vault, options } = turn
   await dateUnlisted(turn)
@@ -44,7 +62,8 @@ export async function cool(turn: VaultTurn, request: TaskOptions): Promise<void>
   const failed = new UndoneContents(turn)
   const startMs = member.clock.monotonicMs()
   const due = stepsOf((await dueContents(turn, failed)).values())
-  // The next task sorts all due contents again. That must not take most of the time.
+  // The next task has to sort all due files again. Work for at least as long as the sorting took,
+  // so that it doesn't dominate.
   const mayEndMs = 2 * member.clock.monotonicMs() - startMs
   const isUp = () => turn.isUp && member.clock.monotonicMs() >= mayEndMs
   const overflow = new OverflowSteps(vault.name, member.pressure)
@@ -56,7 +75,8 @@ export async function cool(turn: VaultTurn, request: TaskOptions): Promise<void>
   }
   let step = await nextStep()
   if (step === undefined) return failed.report(request)
-  // A cold policy and an exclusion that are set at the same moment can both pass their checks.
+  // Check again, because a cold policy and an exclusion that are set concurrently can both pass
+  // their own checks.
   checkExcludesNothing(vault)
   if (coldTotalsOf(await turn.view(), vault.name).lost > 0) {
     throw new DpsError('FAILED_PRECONDITION', 'it takes no more of them while it lacks some', {
@@ -90,7 +110,10 @@ class CoolingStages {
   readonly #steps: OverflowSteps
   readonly #failed: UndoneContents
   readonly #readBacks = new SerialQueue()
-  /** The ends of the steps, the oldest first. After one has failed, all later ones fail. */
+  /**
+   * The completion promises of the steps in flight, oldest first. If one step fails, all later ones
+   * fail too.
+   */
   readonly #running: Promise<void>[] = []
   #mayDelete = true
 
@@ -104,7 +127,11 @@ class CoolingStages {
     return this.#running.length === 0
   }
 
-  /** Resolves when the next step can be added. @throws the error of any step */
+  /**
+   * Starts uploading a step, and resolves when the pipeline can accept the next one.
+   *
+   * @throws the error of any step that has failed
+   */
   async add(step: CoolingStep): Promise<void> {
     const turn = this.#turn
     const view = await turn.view()
@@ -114,7 +141,8 @@ class CoolingStages {
     const unread = await copyFiles(turn, files, packer)
     const { arrived } = await packer.send()
     const former = this.#running.at(-1)
-    // Segments that are cold need not be read back again with their file.
+    // Wait for the previous step, because segments that are already cold don't have to be read back
+    // again with their file.
     const followsSegments = !step.relief && files.some(({ fileId }) => segmentsOf(view, fileId))
     const verifying = this.#readBacks.run(async () => {
       await Promise.all([arrived, followsSegments && former])
@@ -128,23 +156,30 @@ class CoolingStages {
       await this.#deleteCatalogs()
       this.#running.shift()
     })
-    // Its error is thrown when it is the oldest step.
+    // The error is thrown later, once this is the oldest step.
     ending.catch(() => {})
     this.#running.push(ending)
     while (this.#running.length >= STEPS_AT_ONCE) await this.#running[0]
   }
 
-  /** Waits until a step has ended, but no longer than this. @throws its error */
+  /**
+   * Waits until the oldest step has finished, but for at most `forMs`.
+   *
+   * @throws the error of that step if it fails
+   */
   async progress(forMs: number): Promise<void> {
     await Promise.race([this.#running[0], delay(forMs, this.#turn.options)])
   }
 
-  /** Resolves when nothing runs any more, also after a failure. */
+  /** Waits until all steps have finished, whether they succeeded or failed. */
   async settled(): Promise<void> {
     await Promise.allSettled([...this.#running, this.#readBacks.settled()])
   }
 
-  /** Each step replaces a catalog. Until the next prune, they could be tens of thousands. */
+  /**
+   * Deletes superseded catalogs. Each step replaces one, so tens of thousands could pile up before
+   * the next prune.
+   */
   async #deleteCatalogs(): Promise<void> {
     if (!this.#mayDelete || this.#turn.isShared) return
     await deleteRetired(this.#turn, { isBrief: true, batchesMax: DELETED_BATCHES }).catch(
@@ -155,7 +190,7 @@ class CoolingStages {
     )
   }
 
-  /** Reads the files back from the store, and plans the release of those that have arrived intact. */
+  /** Reads the files back from the store, and plans the release of those that are intact. */
   async #verify(
     files: readonly SizedContent[],
     unread: ReadonlyMap<SizedContent, string>,
@@ -181,13 +216,20 @@ class CoolingStages {
   }
 }
 
-/** A store that deletes nothing, or has no room for a merged pack, may still take files. */
+/**
+ * Ignores the errors of a store that doesn't allow deletion or has no space for a merged pack,
+ * because such a store may still accept files. Rethrows all other errors.
+ */
 function unlessKept(error: unknown): void {
   const codes = ['PERMISSION_DENIED', 'FAILED_PRECONDITION', 'RESOURCE_EXHAUSTED']
   if (!codes.includes(toDpsError(error).code)) throw error
 }
 
-/** A step shows that the store is back, and the task may go on for hours. Only a refused object tells for itself. */
+/**
+ * Checks whether a recorded failure should stay after a successful offloading step. The step proves
+ * that the store works again, and the task may run for hours, so failures of offloading and outages
+ * are cleared right away. A refused object is cleared only by reading that object.
+ */
 function outlastsStep({
   task,
   isUnreadable,
@@ -200,7 +242,10 @@ function isWarm(content: { vault?: string | undefined } | undefined): boolean {
   return content !== undefined && content.vault === undefined
 }
 
-/** The contents whose time has come, sorted as they were packed. A file with segments follows them. */
+/**
+ * Returns the files and segments that are due for offloading, sorted by their position in the
+ * packs. A segmented file comes after its segments.
+ */
 async function dueContents(
   turn: VaultTurn,
   failed: UndoneContents,

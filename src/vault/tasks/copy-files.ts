@@ -34,7 +34,9 @@ import type { VaultTurn } from './turn.js'
 
 const FILES_AHEAD = 32
 const AHEAD_BYTES = 8 * 2 ** 20
-/** What a request costs, as bytes. It limits the number of tiny blobs that are ahead. */
+/**
+ * The fixed cost of a request, expressed in bytes. It limits how many tiny blobs are read ahead.
+ */
 const REQUEST_BYTES = 64 * 1024
 
 type File = { fileId: FileId }
@@ -48,10 +50,11 @@ interface WantedBlob<T> {
 }
 
 /**
- * Adds the manifests and chunks that the vault lacks to the packer of the turn. The caller flushes it.
+ * Adds the manifests and chunks of files to the task's packer, skipping those that the vault
+ * already has. The caller must flush the packer.
  *
  * @returns the files that the cluster can't read, each with the reason
- * @throws the errors of the vault's store
+ * @throws any error from the vault's store
  */
 export async function copyFiles<T extends File>(
   turn: VaultTurn,
@@ -68,11 +71,15 @@ export async function copyFiles<T extends File>(
   const open = async (file: T) => {
     const cid = cidOfBytes(file.fileId)
     const load = clusterLoader(turn, view, cid)
-    // Its only blob may be cold, and loading that would download it.
+    // Skip a single-chunk file that the vault has. It may be cold, and loading it would download
+    // it.
     if (kindOf(cid) === 'chunk' && packer.has('data', digestOf(cid))) return { file, cid, load }
     return { file, cid, load, root: await load(cid).catch((error) => fail(file, error)) }
   }
-  /** Catches only the errors of the file. An upload that fails during a pause must end the task. */
+  /**
+   * Yields the blocks of a file, and catches only the errors from reading that file. An upload that
+   * fails during a pause must abort the task.
+   */
   async function* blocksOf(file: T, cid: CID, load: LoadManifest) {
     try {
       yield* treeBlocks(cid, load, { ...turn.options, skip: eachOnce() })
@@ -120,11 +127,14 @@ export async function copyFiles<T extends File>(
   return failed
 }
 
-/** Unlike an ordinary read, it doesn't wait for holders that are away: a thousand such files would take hours. */
+/**
+ * Returns a function that loads a file's blocks from the cluster. Unlike an ordinary read, it
+ * doesn't wait for offline nodes, because a thousand such files would take hours.
+ */
 function clusterLoader(turn: VaultTurn, view: View, root: CID): LoadManifest {
   const { member, repository, options } = turn
   const isThere = (peerId: string) => peerId === member.peerId || member.isConnected(peerId)
-  // If this node is the only holder, only another vault can have what is damaged here.
+  // If this node is the only holder, only another vault can have a block that is corrupt here.
   const hasOtherSource = () =>
     copiesCount(view, root.bytes, isThere) > 0 &&
     (holdersOf(view, root.bytes).some((peerId) => member.isConnected(peerId)) ||
@@ -134,7 +144,7 @@ function clusterLoader(turn: VaultTurn, view: View, root: CID): LoadManifest {
   return async (cid, where) => {
     const here = await getIfIntact(member.store, digestOf(cid), options.signal)
     if (here !== undefined) return here
-    // The manifests of many cold files share a frame, which is then downloaded once.
+    // Use the frame cache, because the manifests of many cold files share a frame.
     if (kindOf(cid) === 'manifest' && coldVaultOf(view, root.bytes) === turn.vault.name) {
       const read = repository.read(digestOf(cid), { ...options, keeps: true })
       const kept = await read.catch(unlessUnreadable)
@@ -152,12 +162,13 @@ function clusterLoader(turn: VaultTurn, view: View, root: CID): LoadManifest {
 }
 
 /**
- * Reads a file from the vault, and compares each blob with its hash. It yields to other tasks between two blobs.
+ * Downloads a file from the vault, and verifies each blob against its hash. It yields to other
+ * tasks between blobs.
  *
- * @param options.bytesMax downloads only the blobs that begin within this many bytes
- * @param options.pass replaces {@link VaultTurn.pass}
- * @returns false if a blob is missing or damaged
- * @throws the errors of the vault's store
+ * @param options.bytesMax downloads only the blobs that start within this many bytes
+ * @param options.pass called instead of {@link VaultTurn.pass}
+ * @returns false if a blob is missing or corrupt
+ * @throws any error from the vault's store
  */
 export async function readBack(
   turn: VaultTurn,
@@ -166,7 +177,7 @@ export async function readBack(
 ): Promise<boolean> {
   const { repository, options } = turn
   const read = ({ digest }: { digest: Digest }) => repository.read(digest, options)
-  // The limit applies before the read-ahead, whose surplus requests would keep a slow connection busy.
+  // Apply the limit before the read-ahead, whose extra requests would tie up a slow connection.
   async function* wanted() {
     let wantedBytes = 0
     for await (const blob of blobsInVault(turn, fileId)) {
@@ -187,11 +198,11 @@ export async function readBack(
 }
 
 /**
- * Like {@link readBack}, for many files, whose blobs it reads in the order of their packs. It leaves out the chunks
- * in their cold segments, which were read back when those became cold.
+ * Downloads and verifies many files, like {@link readBack}, but reads their blobs in pack order. It
+ * skips the chunks of cold segments, which were verified when those segments became cold.
  *
- * @param skipped gets the segments that were left out of each file
- * @returns the files that lack a blob, have a damaged one, or were removed meanwhile
+ * @param skipped receives the skipped segments of each file
+ * @returns the files that have a missing or corrupt blob, or that were deleted in the meantime
  */
 export async function readAllBack<T extends File>(
   turn: VaultTurn,
@@ -206,7 +217,8 @@ export async function readAllBack<T extends File>(
     const cold = soundColdSegments(view, file.fileId, turn.vault.name)
     if (cold.length > 0) skipped?.set(file, cold)
     const isCold = await coldOffsets(turn, view, file.fileId, cold)
-    // The parts of an upload come and go. Without its record, nothing tells which segments of a file are cold.
+    // The parts of an upload are short-lived. Without a file's record, there is no way to tell
+    // which of its segments are cold.
     if (contentOf(view, file.fileId) === undefined) {
       failed.add(file)
       continue
@@ -230,7 +242,7 @@ export async function readAllBack<T extends File>(
   return failed
 }
 
-/** The segments of a file that are cold in this vault, and have no fault. */
+/** Returns the segments of a file that are cold in this vault and have no recorded fault. */
 export function soundColdSegments(view: View, fileId: FileId, vaultName: string): FileId[] {
   return (segmentsOf(view, fileId) ?? []).flatMap((segment) => {
     const { vault, fault } = contentOf(view, segment.fileId) ?? {}
@@ -238,7 +250,10 @@ export function soundColdSegments(view: View, fileId: FileId, vaultName: string)
   })
 }
 
-/** Tells whether the chunk at an offset of a file is in one of these cold segments. */
+/**
+ * Returns a function that checks whether the chunk at a given file offset is in one of these cold
+ * segments.
+ */
 async function coldOffsets(
   turn: VaultTurn,
   view: View,
@@ -250,15 +265,16 @@ async function coldOffsets(
   const isCold = segments.map((segment) => keys.has(keyOf(segment.fileId)))
   if (!isCold.includes(true)) return () => false
   const root = cidOfBytes(segments[0]!.fileId)
-  // Without its index, all of the file is read.
+  // If the segment index can't be read, the whole file is read back.
   const index = await readSegmentIndex(root, clusterLoader(turn, view, root)).catch(() => undefined)
   return (offset) => isCold[index?.ranges.at(offset) ?? 0]!
 }
 
 /**
- * Whether the packs list all blobs of a file. Reads only its manifests and its blobs in damaged packs, and may yield to other tasks.
+ * Checks whether the pack tables list every blob of a file. It downloads only the file's manifests
+ * and any of its blobs in corrupt packs, and may yield to other tasks.
  *
- * @param options.isReliably counts only packs that new snapshots may refer to
+ * @param options.isReliably considers only the packs that new snapshots may refer to
  */
 export async function isListed(
   turn: VaultTurn,
@@ -271,7 +287,7 @@ export async function isListed(
       const packs = repository.copiesOf(digest).map(({ pack }) => pack.name)
       if (isReliably && !packs.some((name) => repository.isReliable(name))) return false
       if (packs.length === 0) return false
-      // The table of a damaged pack also lists the blobs that it has lost.
+      // The table of a corrupt pack still lists the blobs that were lost, so read this one.
       if (packs.every((name) => repository.damaged.has(name)))
         await repository.read(digest, turn.options)
       await turn.pass()
@@ -283,7 +299,8 @@ export async function isListed(
 }
 
 /**
- * The manifests and chunks of a file, each once. Downloads no chunk, so one that is a file by itself has the size 0.
+ * Yields each distinct manifest and chunk of a file in the vault. No chunk is downloaded, so a
+ * single-chunk file is reported with size 0.
  *
  * @throws DATA_LOSS if a manifest is lost
  */
@@ -295,7 +312,10 @@ export function blobsInVault({ repository, options }: VaultTurn, fileId: FileId)
   return treeBlocks(cidOfBytes(fileId), load, { ...options, skip: eachOnce() })
 }
 
-/** A text by which files sort as their first chunks were packed. Reads only manifests. */
+/**
+ * Returns a sort key that orders files by the position of their first chunk in the packs. It
+ * downloads only manifests.
+ */
 export async function placeOfFile(turn: VaultTurn, fileId: FileId): Promise<string> {
   const { repository } = turn
   const root = digestOf(cidOfBytes(fileId))

@@ -1,16 +1,19 @@
 /**
- * Carries out the steps of plans. This is the only code that retires an object, deletes one from a vault's store, or
- * releases the cluster's copies of a file. `test/project/architecture.test.ts` enforces that. The one exception is that
- * the command which records a new catalog also retires the cluster's earlier ones.
+ * Executes the steps of plans. This is the only code that retires an object, deletes one from a
+ * vault's store, or releases the cluster's copies of a file, which
+ * `test/project/architecture.test.ts` enforces. The one exception is the command that records a new
+ * catalog, which also retires the cluster's earlier catalogs.
  *
- * It decides nothing. Each function does the same four things:
+ * The executor makes no decisions. Each function does the same four things:
  *
- * 1. It revalidates what may have changed since the facts were read. If a precondition has failed, it doesn't act.
- * 2. It asserts the invariants V1 to V7 of docs/internals/vaults.md. A failed assertion ends the task, whose failure
- *    raises an alert. The node keeps running.
+ * 1. It revalidates anything that may have changed since the facts were read. If a precondition no
+ *    longer holds, it does nothing.
+ * 2. It asserts the invariants V1 to V7 of docs/internals/vaults.md. A failed assertion aborts the
+ *    task, which raises an alert. The node keeps running.
  * 3. It logs each step with its reason, and counts it for the audit log.
- * 4. It acts. The task doesn't yield between the first and this, so no other task of the writer can intervene. Other
- *    members are fenced by the token in each command, and other clusters by the catalog.
+ * 4. It performs the step. The task doesn't yield between the revalidation and this point, so none
+ *    of the writer's other tasks can intervene. Other members are fenced by the token in each
+ *    command, and other clusters by the catalog.
  */
 import { type AbortOptions, assert, batches, plural, readAhead } from '../../base/index.js'
 import { cidOfBytes, digestHex, formatCid, sha256 } from '../../content/index.js'
@@ -44,27 +47,30 @@ import type { PruneSurvey } from './prune-survey.js'
 import { hasData, isReviewedUpTo, lastRetired, noteReviewed } from './queue-review.js'
 import { CONTENTS_AT_ONCE, type VaultTurn } from './turn.js'
 
-/** Maximum number of names in one command. */
+/** Maximum number of objects that one command retires. */
 const RETIRED_AT_ONCE = 500
-/** Number of objects that are deleted before the writer checks again that it owns the vault. */
+/** Number of objects to delete before the writer checks again that it still owns the vault. */
 const DELETED_AT_ONCE = 64
-/** The feature level from which `coolContents` takes `checkedIndex`. */
+/** The feature level from which the `coolContents` command accepts `checkedIndex`. */
 const CHECKED_INDEX_LEVEL = 2
 
-/** A repack whose needed blobs have been copied into new packs. */
+/** A repack step whose needed blobs have been copied into new packs. */
 export interface CopiedPack extends RepackStep {
-  /** The number of its blobs that were needed when it was copied. */
+  /** The number of the pack's blobs that were needed at the time it was copied. */
   readonly copiedBlobs: number
 }
 
 export interface ReleasePlan {
-  /** It is read twice, and may be a table on the disk. */
+  /** The release steps. They are iterated more than once, and may come from a table on disk. */
   readonly steps: { values(): Iterable<ReleaseStep> | AsyncIterable<ReleaseStep> }
-  /** `Repository.losses` from before the vault's copies were verified. */
+  /** The value of `Repository.losses` before the vault's copies were verified. */
   readonly losses: number
 }
 
-/** Adds a plan to the audit log before its first step, because a prune that is killed can't record what it has done. */
+/**
+ * Writes a prune's plan to the audit log before the first step runs, because a prune that is killed
+ * can't record what it did.
+ */
 export function auditPlan(turn: VaultTurn, { drops, deletions, repacks }: PrunePlan): void {
   if (drops.length + deletions.length + repacks.length === 0) return
   const steps = `drop ${plural(drops.length, 'snapshot or catalog', 'snapshots or catalogs')}, delete ${plural(deletions.length, 'pack')}, repack ${repacks.length}`
@@ -76,10 +82,10 @@ export function auditPlan(turn: VaultTurn, { drops, deletions, repacks }: PruneP
 }
 
 /**
- * Retires the snapshots and catalogs that a plan drops.
+ * Retires the snapshots and catalogs that a plan drops, which queues them for deletion.
  *
- * @param confirmation the user's answer to the plan's losses
- * @throws DATA_LOSS if a loss was noticed during the task
+ * @param confirmation the hash with which the user confirmed the plan's losses
+ * @throws DATA_LOSS if a loss was detected during the task
  */
 export async function dropRoots(
   turn: VaultTurn,
@@ -112,7 +118,11 @@ export async function dropRoots(
   }
 }
 
-/** Retires packs that no root needs. @throws DATA_LOSS if a loss was noticed during the task */
+/**
+ * Retires packs that no root needs, which queues them for deletion.
+ *
+ * @throws DATA_LOSS if a loss was detected during the task
+ */
 export async function retireUnused(
   turn: VaultTurn,
   all: readonly DeleteStep[],
@@ -126,10 +136,11 @@ export async function retireUnused(
 }
 
 /**
- * Retires packs whose blobs have been copied and read back.
+ * Retires packs whose needed blobs have been copied into new packs and read back.
  *
- * @param survey without it, every blob of these packs counts as needed
- * @throws DATA_LOSS if a loss was noticed during the task
+ * @param survey determines which blobs are needed. Without it, all blobs of these packs count as
+ *   needed.
+ * @throws DATA_LOSS if a loss was detected during the task
  */
 export async function retireCopied(
   turn: VaultTurn,
@@ -146,7 +157,8 @@ export async function retireCopied(
 }
 
 function checkSurvey(turn: VaultTurn, survey: PruneSurvey | undefined): void {
-  // The survey may have chosen the lost copy of a blob, and not the one in these packs.
+  // After a loss, the survey may have chosen the lost copy of a blob instead of the one in these
+  // packs.
   if (turn.hasNewLosses) throw damagedMeanwhile(turn)
   if (survey === undefined) return
   assert(survey.isCurrent, 'V2: other tasks have run since the survey')
@@ -173,16 +185,18 @@ async function retire(
 }
 
 /**
- * Deletes objects of the queue's oldest batch from the store.
+ * Deletes objects in the oldest batch of the deletion queue from the store.
  *
- * @returns false if Object Lock or a new loss has stopped it
- * @throws FAILED_PRECONDITION if another cluster has taken the vault over, and the errors of the store
+ * @returns false if Object Lock or a new loss stopped the deletion
+ * @throws FAILED_PRECONDITION if another cluster has taken over the vault, and any error from the
+ *   store
  */
 export async function deleteQueued(turn: VaultTurn, all: readonly string[]): Promise<boolean> {
   const { report } = turn
   const names = [...all]
   while (names.length > 0) {
-    // A cluster that takes over meanwhile must not rely on these packs. A full vault first needs the space to say so.
+    // Announce the deletion, so that a cluster that takes over doesn't rely on these packs. A full
+    // vault must first free space for the announcement.
     if (!isAnnounced(turn, names)) await writeCatalog(turn).catch(unlessFull)
     if (!isAnnounced(turn, names)) await noteCatalogStale(turn)
     await turn.checkOwner()
@@ -214,18 +228,24 @@ export async function deleteQueued(turn: VaultTurn, all: readonly string[]): Pro
   return true
 }
 
-/** Whether the cluster's catalog tells other clusters that these packs are about to be deleted. */
+/** Checks whether the cluster's catalog announces the deletion of these packs to other clusters. */
 function isAnnounced(turn: VaultTurn, names: readonly string[]): boolean {
   const catalog = ownCatalog(turn)
-  // A retired catalog may be the last one that holds the cold files, so a new one comes first if there is space.
+  // A retired catalog may be the last one that holds the cold files, so a new one is written first
+  // if there is space.
   if (catalog === undefined) return false
   const announced = new Set(catalog.deleting)
-  // A reinstated pack is in both lists, and the check of a moved vault would then miss it.
+  // A reinstated pack is in both lists. Deleting it would make the check of a moved vault report it
+  // as missing.
   for (const name of catalog.objects) announced.delete(name)
   return names.every((name) => !isObjectName('packs', name) || announced.has(name))
 }
 
-/** Deletes all versions of an object. @returns the end of a lock that prevents this */
+/**
+ * Deletes all versions of an object.
+ *
+ * @returns the expiry time of a lock that prevented the deletion, or undefined on success
+ */
 async function deleteObject(
   { repository, options }: VaultTurn,
   name: string,
@@ -245,7 +265,10 @@ export function dequeue(turn: VaultTurn): Promise<void> {
   return turn.changeQueue({}, { isDeleted: true })
 }
 
-/** Takes all packs and snapshots out of the queue, one batch at a time. After a crash, the rest is still in doubt. */
+/**
+ * Removes all packs and snapshots from the deletion queue, so that they are used again. It works
+ * one batch at a time. After a crash, the remaining batches still count as unverified.
+ */
 export async function reinstate(turn: VaultTurn): Promise<void> {
   const { repository } = turn
   const isStoredSnapshot = (name: string) =>
@@ -260,7 +283,10 @@ export async function reinstate(turn: VaultTurn): Promise<void> {
   }
 }
 
-/** Deletes the earlier versions of the two pointers, which a bucket with versioning keeps. They contain no data. */
+/**
+ * Deletes the superseded versions of the two pointers, which a versioned bucket keeps. They contain
+ * no data.
+ */
 export async function deleteFormerPointers({ repository, options }: VaultTurn): Promise<void> {
   for (const versions of await repository.formerPointers(options)) {
     for (const version of versions)
@@ -268,7 +294,10 @@ export async function deleteFormerPointers({ repository, options }: VaultTurn): 
   }
 }
 
-/** Deletes a key or a trial object that the caller has just written while it sets up a vault, before any record refers to it. */
+/**
+ * Deletes a key or test object that the caller has just written while setting up a vault, and that
+ * no record refers to yet.
+ */
 export async function discardSetupObject(
   store: ObjectStore,
   version: StoredVersion,
@@ -279,10 +308,11 @@ export async function discardSetupObject(
 }
 
 /**
- * Lists files in the cluster's catalog, and then makes them cold, so that their holders drop their copies. It skips
- * those whose reason no longer holds.
+ * Adds files to the cluster's catalog and then marks them as cold, so that the nodes delete their
+ * local copies. It skips any file whose reason for release no longer applies.
  *
- * @throws FAILED_PRECONDITION if another cluster has taken the vault over, and the errors of the store
+ * @throws FAILED_PRECONDITION if another cluster has taken over the vault, and any error from the
+ *   store
  */
 export async function release(turn: VaultTurn, plan: ReleasePlan): Promise<void> {
   const { member, repository, options } = turn
@@ -290,7 +320,8 @@ export async function release(turn: VaultTurn, plan: ReleasePlan): Promise<void>
   async function* fileIds() {
     for await (const { fileId } of plan.steps.values()) yield fileId
   }
-  // The snapshot that has these files may expire, and some have none yet.
+  // The catalog must hold these files, because their snapshot may expire and some are not in a
+  // snapshot yet.
   if (!isReadOnly) {
     await writeCatalog(turn, { held: fileIds() })
     const holds = new Set(ownCatalog(turn)?.holds)
@@ -321,7 +352,7 @@ export async function release(turn: VaultTurn, plan: ReleasePlan): Promise<void>
       rest = rest.filter((step) => areSkippedStillCold(latest, step, name))
       if (rest.length === 0) break
       const fileIds = rest.map(({ fileId }) => fileId)
-      // With it, the command also notices a put that commits after this view.
+      // With this guard, the command also detects a put that commits after this view was read.
       const guard = readFeatureLevel(latest) >= CHECKED_INDEX_LEVEL &&
         rest.some(({ skippedSegments }) => skippedSegments?.length) && {
           checkedIndex: latest.appliedIndex,
@@ -329,7 +360,7 @@ export async function release(turn: VaultTurn, plan: ReleasePlan): Promise<void>
       const { looked } = await member.metadata.execute({ ...command, ...guard, fileIds }, options)
       rest = rest.slice(looked)
     }
-    // The command skips files that were read, or that got another policy.
+    // The command skips files that have since been read or given a different policy.
     const after = await turn.view()
     const released = steps
       .filter(({ fileId }) => contentOf(after, fileId)?.vault === name)
@@ -340,8 +371,9 @@ export async function release(turn: VaultTurn, plan: ReleasePlan): Promise<void>
 }
 
 /**
- * Whether the file still has the cold segments that its read-back left out. A put may have stored their bytes again.
- * Those copies must stay until a later task has read the bytes back, because the vault's copy may have rotted.
+ * Checks whether the segments that a file's read-back skipped are still cold. A put may have stored
+ * their data locally again. Those copies must stay until a later task has read the data back,
+ * because the vault's copy may have suffered bit rot.
  */
 function areSkippedStillCold(
   view: View,
@@ -353,12 +385,15 @@ function areSkippedStillCold(
   return skippedSegments.every((segment) => cold.has(keyOf(segment)))
 }
 
-/** Whether any member is a holder of a file or of one of its segments. */
+/** Checks whether a file, or any of its segments, is placed on at least one member. */
 export function hasHolders(view: View, fileId: FileId): boolean {
   return storedAs(view, fileId).some((part) => extentWith(view, part)?.holders.length)
 }
 
-/** Writes one log line for each kind of object and reason, and counts the steps for the task's record in the audit log. */
+/**
+ * Logs the executed steps, one line per object kind and reason, and counts them for the task's
+ * entry in the audit log.
+ */
 function record(
   turn: VaultTurn,
   action: 'retired' | 'deleted' | 'reinstated' | 'released',
@@ -371,7 +406,7 @@ function record(
     if (groups.get(what)?.push(name) === undefined) groups.set(what, [name])
   }
   for (const [what, names] of groups) {
-    // Each backup and each step of offloading replaces a catalog, which loses nothing.
+    // Every backup and every offloading step replaces a catalog, which loses no data.
     const isRoutine = what === 'deleted catalogs (retired)'
     turn.member.log[isRoutine ? 'debug' : 'info']({ vault: turn.vault.name, names }, what)
     if (!isRoutine) turn.carriedOut.set(what, (turn.carriedOut.get(what) ?? 0) + names.length)

@@ -1,4 +1,4 @@
-/** What a vault keeps although neither its snapshots nor its own cold files need it. */
+/** Determines what a vault must keep in addition to its snapshots and its own cold files. */
 import { cidOfBytes, digestOf } from '../../content/index.js'
 import { contentOf, type FileId, listVaults, purgeOf } from '../../metadata/index.js'
 import { type Catalog, decodeHoldList } from '../format/catalog.js'
@@ -9,10 +9,12 @@ import type { Survey } from './survey.js'
 import type { VaultTurn } from './turn.js'
 
 /**
- * Marks the cold files that other clusters hold, and those that this cluster has in its other vaults, which may fail.
+ * Marks two kinds of files as needed: the cold files that other clusters hold, and this cluster's
+ * cold files in its other vaults, because those vaults may fail.
  *
- * @param dropped the holds of these catalogs are only counted
- * @returns the number of held contents that this cluster doesn't have
+ * @param dropped the names of catalogs whose holds are only counted, and not marked
+ * @returns a summary of the holds, including the number of held files that this cluster doesn't
+ *   have
  */
 export async function keepColdFiles(
   turn: VaultTurn,
@@ -45,7 +47,10 @@ export async function keepColdFiles(
   return { ...held, files: unknownIds.size }
 }
 
-/** @returns the contents of one list of a catalog's `holds`. Undefined if the list is missing or damaged */
+/**
+ * Reads one of a catalog's hold lists, and returns the file ids in it. Returns undefined if the
+ * list is missing or corrupt.
+ */
 export function readHoldList(
   { repository, options }: VaultTurn,
   digest: string,

@@ -1,11 +1,17 @@
-/** Renews the Object Lock of all objects that are not retired, so that each stays locked for at least the chosen time. */
+/**
+ * Renews the Object Lock of all objects that are not retired, so that each one stays locked for at
+ * least the configured duration.
+ */
 import { batches, DpsError } from '../../base/index.js'
 import { VAULT_FOLDERS } from '../format/envelope.js'
 import { lockEnd, renewalOf } from '../plan/lock-times.js'
 import { REQUESTS_AT_ONCE } from '../repository/objects.js'
 import type { VaultTurn } from './turn.js'
 
-/** Does nothing before it is time, by the clock of the store. */
+/**
+ * Extends the locks of all objects that are not retired. It does nothing unless a renewal is due by
+ * the store's clock.
+ */
 export async function renewLocks(turn: VaultTurn): Promise<void> {
   const { repository, vault, options } = turn
   const { store } = repository
@@ -29,16 +35,17 @@ export async function renewLocks(turn: VaultTurn): Promise<void> {
     if (original !== undefined) await store.lock(original, lockedUntilMs, options)
     locked.add(name)
   }
-  // Other tasks may upload or find more objects in between.
+  // Repeat until none is left, because other tasks may upload or discover more objects during a
+  // pause.
   for (let names = await unlocked(); names.length > 0; names = await unlocked()) {
     for await (const some of batches(names, REQUESTS_AT_ONCE)) {
       await Promise.all(some.map(lock))
       await turn.pass()
-      // One of them has renewed the locks.
+      // Stop if another task has renewed the locks in the meantime.
       if (turn.vault.state.lockedUntilMs > vault.state.lockedUntilMs) return
     }
   }
-  // An object that was not listed has got no new lock.
+  // The listing must be complete, because an object that it omitted didn't get a new lock.
   repository.checkListed(['packs', 'snapshots'])
   await turn.note({ lockedUntilMs })
 }

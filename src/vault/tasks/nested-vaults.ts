@@ -1,7 +1,7 @@
 /**
- * Finds other vaults among the files of a backup. Two drives that host each other's vault would otherwise back up each
- * other's backups without end. A finding only raises an alert: if it excluded the folder, anybody who may write there
- * could hide files from the backup.
+ * Detects other vaults among the files of a backup. Two drives that host each other's vault would
+ * otherwise back up each other's backups endlessly. A finding only raises an alert. If the folder
+ * were excluded automatically, anyone with write access could hide files from the backup.
  */
 import { toDpsError, type VaultScope } from '../../base/index.js'
 import {
@@ -16,34 +16,48 @@ import {
   statEntry,
 } from '../../metadata/index.js'
 
-/** The pointers of a vault. Each of its backups rewrites the second one, so an incremental walk meets a vault that is in use. */
+/**
+ * Matches the paths of a vault's two pointer files. Every backup to a vault rewrites
+ * `latest/catalogs`, so even an incremental walk finds a vault that is in use.
+ */
 const POINTER = /^(.+)\/latest\/(?:keys|catalogs)$/s
 const POINTER_BYTES = 64
-/** These two limit the vault's record in the state, because any writer can create such folders. */
+/**
+ * Limits on the number and path length of the recorded nested vaults. They bound the size of the
+ * vault's record, because anyone with write access can create such folders.
+ */
 const NESTED_VAULTS_MAX = 8
 const PATH_CHARS_MAX = 1024
 
-/** Collects the locations of nested vaults during one backup. It adds no walk of its own. */
+/**
+ * Collects the locations of nested vaults during one backup. It uses the backup's own walk through
+ * the files.
+ */
 export class NestedVaults {
   readonly #state: Getter
   readonly #scope: VaultScope
   readonly #locations = new Set<string>()
 
-  /** @param state the sealed state that is being backed up */
+  /**
+   * Creates an empty collection for one backup.
+   *
+   * @param state the sealed state that is being backed up
+   */
   constructor(state: Getter, scope: VaultScope) {
     this.#state = state
     this.#scope = scope
   }
 
-  /** The folders, and the buckets with their key prefixes, that contain a vault. Sorted. */
+  /** The sorted paths that contain a vault. Each is a folder, or a bucket with a key prefix. */
   get locations(): string[] {
     return [...this.#locations].sort()
   }
 
   /**
-   * Keeps those of the last backup's findings that still apply.
+   * Adds the nested vaults that the last backup found, if they still exist and are still backed up.
    *
-   * @param before the state of the last snapshot. With it, a folder is followed when it has been moved
+   * @param before the state of the last snapshot. If it is given, folders that have been moved are
+   *   tracked to their new paths.
    */
   carryOver(locations: readonly string[], before: Getter | undefined): void {
     for (const location of locations) {
@@ -54,7 +68,10 @@ export class NestedVaults {
     }
   }
 
-  /** Call it for each file that the backup compares. */
+  /**
+   * Records a nested vault if this file is one of its pointers. Call it for each file that the
+   * backup compares.
+   */
   inspect({ sizeBytes, name, path }: CoveredFile): void {
     if (sizeBytes !== POINTER_BYTES || !/(keys|catalogs)$/.test(name)) return
     const [, location] = POINTER.exec(path()) ?? []
@@ -70,7 +87,10 @@ export class NestedVaults {
   }
 }
 
-/** Returns what must be excluded to leave a nested vault out. The keys of a bucket form no folders, so that is the whole bucket. */
+/**
+ * Returns the path to exclude in order to leave a nested vault out of the backup. For a vault in a
+ * bucket, that is the whole bucket, because its keys are not real folders.
+ */
 export function folderOfNestedVault(location: string): string {
   const [top = ''] = namesOfPath(location)
   return nameOfS3Bucket(top) === undefined ? location : top

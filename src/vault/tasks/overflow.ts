@@ -1,4 +1,7 @@
-/** Chooses the contents that move to the overflow vault: those of the fullest nodes that were used least recently. */
+/**
+ * Chooses the files to move to the overflow vault: the least recently used ones on the nodes that
+ * are running out of space.
+ */
 import { type AbortOptions, yieldEvery } from '../../base/index.js'
 import {
   type ContentRecord,
@@ -17,15 +20,21 @@ import {
 import { type NodePressure, sharesOf } from '../../placement/index.js'
 import { TURN_LOOKUPS } from '../repository/checked-db.js'
 
-/** Limits the memory for a step with tiny files. */
+/** Maximum number of files in one offloading step. It limits memory use if the files are tiny. */
 export const COOLED_FILES_MAX = 20_000
-/** A step takes some requests, however small it is. So it waits for this share of a full one, unless writers wait. */
+/**
+ * Minimum size of an offloading step, as a fraction of a full step, because every step costs
+ * several requests. Smaller steps are allowed if writes are blocked.
+ */
 const STEP_SHARE_MIN = 0.25
 
-/** Contents that become cold together. */
+/** A batch of files and segments that are moved to cold storage together. */
 export interface CoolingStep {
   files: SizedContent[]
-  /** Set if they move because the disks fill: the bytes that this frees, by peer id. */
+  /**
+   * The number of bytes that the step frees on each node, keyed by peer id. It is set only if the
+   * files are moved because the disks are filling up.
+   */
   relief?: Map<string, number>
 }
 
@@ -34,17 +43,22 @@ interface ListedContent {
   content: ContentRecord
 }
 
-/** The steps of one task. It reads each row of the index of tiers about once. */
+/**
+ * Plans the overflow steps of one offloading task. It reads each row of the tier index about once.
+ */
 export class OverflowSteps {
   readonly #vault: string
   readonly #pressure: () => ReadonlyMap<string, NodePressure>
-  /** The steps that are on their way. */
+  /** The steps that are in flight. */
   readonly #running = new Set<CoolingStep>()
-  /** The contents of these steps, and those that have failed to move. */
+  /** The files in the running steps, and those that failed to move. */
   readonly #taken = new Set<string>()
-  /** For past versions, and for other contents: the time of use up to which the steps have come. */
+  /**
+   * The last-use times that the scan has reached: one for earlier versions, and one for all other
+   * files.
+   */
   #reachedMs = [0, 0]
-  /** The nodes for which those times count. */
+  /** The nodes that the scan has taken into account up to those times. */
   readonly #relieved = new Set<string>()
 
   constructor(vault: string, pressure: () => ReadonlyMap<string, NodePressure>) {
@@ -53,9 +67,11 @@ export class OverflowSteps {
   }
 
   /**
-   * Undefined if no step is needed, or if too little can move now. Reads nothing without pressure.
+   * Returns the next batch of files to offload, or undefined if no node needs space or too little
+   * can be moved right now. It reads nothing unless a node is under disk pressure.
    *
-   * @param options.isSmallest for a caller that only asks whether there is a step
+   * @param options.isSmallest returns the smallest possible step, for a caller that only checks
+   *   whether there is one
    */
   async next(
     view: View,
@@ -98,25 +114,32 @@ export class OverflowSteps {
     return step
   }
 
-  /** Keeps the contents of a step out of further ones. {@link next} does that for its own steps. */
+  /**
+   * Marks a step as running, so that later steps don't include its files. {@link next} does this
+   * for the steps that it returns.
+   */
   begin(step: CoolingStep): void {
     this.#running.add(step)
     for (const { fileId } of step.files) this.#taken.add(keyOf(fileId))
   }
 
-  /** @param released the contents that have moved. The others are not tried again */
+  /**
+   * Marks a step as finished.
+   *
+   * @param released the files that were moved. The step's other files are not tried again.
+   */
   end(step: CoolingStep, released: readonly FileId[]): void {
     this.#running.delete(step)
     for (const fileId of released) this.#taken.delete(keyOf(fileId))
   }
 
-  /** The nodes that need more relief than the running steps bring. */
+  /** Returns the nodes that need more free space than the running steps will provide. */
   #pressed(): Map<string, NodePressure> {
     const pressed = new Map<string, NodePressure>()
     for (const [peerId, node] of this.#pressure()) {
       if (!this.#relieved.has(peerId)) {
         if (!node.isHigh) continue
-        // Earlier steps have passed over its contents.
+        // Restart the scan, because earlier steps skipped this node's files.
         this.#reachedMs = [0, 0]
         this.#relieved.add(peerId)
       }
@@ -127,7 +150,10 @@ export class OverflowSteps {
     return pressed
   }
 
-  /** First the contents that only past versions and the trash have, then the others. Each in the order of their use. */
+  /**
+   * Yields the candidates for offloading: first those that only earlier versions and the trash
+   * refer to, and then all others. Each group is ordered from least to most recently used.
+   */
   async *#byUse(
     view: View,
     options: AbortOptions,
@@ -135,7 +161,7 @@ export class OverflowSteps {
     const groups = []
     for await (const group of tierGroups(view, options))
       if (this.#mayMove(view, group.sample)) groups.push(group)
-    // At equal times, the segments of a file come before it.
+    // If the times are equal, a file's segments come before the file itself.
     groups.sort((a, b) => Number(isNamed(a.sample)) - Number(isNamed(b.sample)))
     for (const [rank, fromMs] of this.#reachedMs.entries()) {
       const lists = groups
@@ -150,7 +176,10 @@ export class OverflowSteps {
     return content.vault === undefined && coldRuleOf(view, content, vault)?.vault === vault
   }
 
-  /** The slices of an erasure coded extent keep the bytes of contents that have left it. So all of them leave together. */
+  /**
+   * Yields a file, followed by the movable files in the same erasure-coded extent. They are
+   * offloaded together, because the extent's slices keep the data of files that have left it.
+   */
   async *#withNeighbours(
     view: View,
     listed: ListedContent,
@@ -170,8 +199,10 @@ export class OverflowSteps {
 }
 
 /**
- * The bytes that each holder frees when a content becomes cold. A file with segments follows them, and frees its index.
- * Before that, it would be read back whole, and might free nothing: another version may share the segments.
+ * Returns the number of bytes that each holder frees when a file or segment becomes cold. A
+ * segmented file is offloaded only after its segments, and then frees its index. Offloading it
+ * earlier would read all of it back and might free nothing, because another version may share the
+ * segments.
  */
 function sharesOfContent(
   view: View,
@@ -188,7 +219,9 @@ function sharesOfContent(
   return sharesOf({ holders: record.holders, needed: record.coding?.needed ?? 0, sizeBytes })
 }
 
-/** Merges lists that are sorted by the time of use. At equal times, earlier lists come first. */
+/**
+ * Merges lists that are sorted by last-use time. Ties are resolved in favor of the earlier list.
+ */
 async function* merged(lists: AsyncGenerator<ListedContent>[]): AsyncGenerator<ListedContent> {
   const next = async (list: (typeof lists)[number]): Promise<ListedContent | undefined> =>
     (await list.next()).value
@@ -207,6 +240,7 @@ async function* merged(lists: AsyncGenerator<ListedContent>[]): AsyncGenerator<L
   }
 }
 
+/** Converts a file id to a compact string for use as a key in a Map or Set. */
 export function keyOf(fileId: FileId): string {
   return Buffer.from(fileId).toString('latin1')
 }

@@ -1,6 +1,6 @@
 /**
- * Estimates whether a prune has enough to gain, without a request to the store. The estimate only decides when the
- * vault is surveyed, and never what is deleted.
+ * Estimates whether a prune would free enough space to be worthwhile, without sending any request
+ * to the store. The estimate only affects when the vault is surveyed, never what is deleted.
  */
 import { DAY_MS, isWrongDate } from '../../base/index.js'
 import { retentionOf } from '../../metadata/index.js'
@@ -8,14 +8,25 @@ import { snapshotIdOf } from '../format/snapshot.js'
 import { expiredSnapshots } from '../plan/prune.js'
 import type { VaultTurn } from './turn.js'
 
-/** The share of the vault that expired snapshots must have had for themselves. */
+/** Minimum fraction of the vault that only expired snapshots use for a prune to be worthwhile. */
 const GAIN_SHARE = 0.1
-/** A vault that has changed, or has older snapshots, is surveyed at least this often. That corrects the estimate, and ends expired snapshots. */
+/**
+ * Maximum interval between surveys of a vault that has changed or has older snapshots. The survey
+ * corrects the estimate and removes expired snapshots.
+ */
 const SURVEY_EVERY_MS = 30 * DAY_MS
-/** Each backup and each step of cooling leaves two, and the catalog names them all. */
+/**
+ * Number of new tree packs above which a prune is worthwhile. Every backup and offloading step adds
+ * two, and the catalog lists them all.
+ */
 const NEW_TREE_PACKS_MAX = 2000
 
-/** @param replacedBytes about what the snapshot before needs, and this one doesn't */
+/**
+ * Records a new snapshot in the local index, for estimating how much a prune would free.
+ *
+ * @param replacedBytes the approximate size of the data that the previous snapshot needs and this
+ *   one doesn't
+ */
 export function noteSnapshot(
   turn: VaultTurn,
   { name, timeMs }: { name: string; timeMs: number },
@@ -27,6 +38,10 @@ export function noteSnapshot(
   return turn.repository.index.setNote('snapshots', [...known, added])
 }
 
+/**
+ * Checks whether a scheduled prune should survey the vault, because it would probably free enough
+ * space, tree packs have piled up, or the last survey is too old.
+ */
 export async function hasEnoughToGain(turn: VaultTurn): Promise<boolean> {
   const { member, repository, vault } = turn
   const { atMs, treePacks } = repository.index.note('surveyed') ?? {
@@ -50,15 +65,23 @@ export async function hasEnoughToGain(turn: VaultTurn): Promise<boolean> {
   )
 }
 
-/** Until {@link endSurvey}, there is enough to gain. So the next prune continues an interrupted one. */
+/**
+ * Records that a survey has started. Until {@link endSurvey} is called, a prune always counts as
+ * worthwhile, so the next prune continues an interrupted one.
+ */
 export function beginSurvey({ repository }: VaultTurn): Promise<void> {
   return repository.index.setNote('surveyed', { atMs: 0, treePacks: 0 })
 }
 
-/** @param beganMs the cluster's time before the prune has chosen the snapshots */
+/**
+ * Records that a survey has finished, and resets the estimate.
+ *
+ * @param beganMs the cluster time just before the prune chose the snapshots to drop
+ */
 export async function endSurvey(turn: VaultTurn, beganMs: number): Promise<void> {
   const { index } = turn.repository
-  // Those that the prune has spared must not count again every day.
+  // Forget expired snapshots even if the prune kept them, so that they don't trigger a survey every
+  // day.
   const { known, expired } = await expiredOf(turn, beganMs)
   await index.setNote(
     'snapshots',

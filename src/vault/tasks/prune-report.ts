@@ -1,4 +1,4 @@
-/** Turns the plan of a prune into the words that the user sees. */
+/** Turns the plan of a prune into messages for the user. */
 import { hash } from 'node:crypto'
 import { DpsError, plural } from '../../base/index.js'
 import { retiredObjects } from '../../metadata/index.js'
@@ -29,12 +29,15 @@ const REPACK_REASONS: Record<RepackStep['reason'], string> = {
   small: 'the vault has too many small packs',
 }
 
-/** Returns one line for each thing that a plan gives up. */
+/** Returns one line of text for each loss that a plan would cause. */
 export function lossLines({ losses }: Pick<PrunePlan, 'losses'>): string[] {
   return losses.flatMap(linesOf)
 }
 
-/** Returns a hash that binds the user's confirmation to the losses that the user has seen. */
+/**
+ * Returns a hash of a plan's losses, which ties the user's confirmation to exactly the list that
+ * was shown.
+ */
 export function confirmationOf(plan: Pick<PrunePlan, 'losses'>): string {
   const orphans = plan.losses.find((loss) => loss.kind === 'orphans')
   return hash('sha256', JSON.stringify([lossLines(plan).sort(), orphans?.files.digest]), 'hex')
@@ -84,11 +87,15 @@ function orphanLines({ count, paths, nameless, hidesFiles }: OrphanedFiles): str
   ].filter((line) => typeof line === 'string')
 }
 
+/** Describes a snapshot for the user by its id and time. */
 export function described({ id, timeMs }: SnapshotFact): string {
   return `the snapshot ${id} of ${new Date(timeMs).toISOString()}`
 }
 
-/** Describes a plan for `vault prune --dry-run`, including the objects that earlier tasks have retired. */
+/**
+ * Builds the report for `vault prune --dry-run`. It includes the objects that earlier tasks have
+ * already queued for deletion.
+ */
 export async function reportedPlan(
   turn: VaultTurn,
   plan: PrunePlan,
@@ -121,7 +128,10 @@ export async function reportedPlan(
   return reported
 }
 
-/** Returns the error for an obstacle, with the command that shows what overcoming it would cost. */
+/**
+ * Creates the error for an obstacle that prevents a prune. Where an option can override the
+ * obstacle, the hint gives the command that lists what would be lost.
+ */
 export function obstacleError(turn: VaultTurn, { loss, option }: Obstacle): DpsError {
   const what = lossLines({ losses: [loss] }).join()
   if (option === 'force') return uncertain(turn, what)
@@ -136,6 +146,9 @@ export function obstacleError(turn: VaultTurn, { loss, option }: Obstacle): DpsE
   )
 }
 
+/**
+ * Creates the DATA_LOSS error for a prune that can't determine which data the vault still needs.
+ */
 export function uncertain(turn: VaultTurn, why: string): DpsError {
   const { vault } = turn
   return new DpsError(
@@ -147,12 +160,17 @@ export function uncertain(turn: VaultTurn, why: string): DpsError {
   )
 }
 
+/**
+ * Creates the DATA_LOSS error for a prune that stopped because corruption was found while it was
+ * running.
+ */
 export function damagedMeanwhile({ vault: { name } }: VaultTurn): DpsError {
   return new DpsError('DATA_LOSS', `damage was found during the prune of the vault '${name}'`, {
     hint: `the prune is repeated by itself. A backup repairs what it can: dps-node vault run ${name}`,
   })
 }
 
+/** Creates the error for data that a prune must keep because another cluster may still need it. */
 export function neededByOthers({ vault }: VaultTurn, what: string): DpsError {
   return new DpsError('FAILED_PRECONDITION', what, {
     hint: `if no other cluster uses this vault any more, see what you would give up: dps-node vault prune ${vault.name} --abandoned`,

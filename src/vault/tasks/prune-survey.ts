@@ -1,4 +1,7 @@
-/** Reads the facts for the plan of a prune, and brings them up to date after the prune has yielded to other tasks. */
+/**
+ * Gathers the facts from which a prune is planned, and updates them after the prune has yielded to
+ * other tasks.
+ */
 import { assert, confirmedNow } from '../../base/index.js'
 import { type FileId, lastHeight, retentionOf } from '../../metadata/index.js'
 import { keyIdInTrailer, PART_BYTES } from '../format/envelope.js'
@@ -22,29 +25,32 @@ import { damagedMeanwhile, obstacleError } from './prune-report.js'
 import { type LocalPages, Survey } from './survey.js'
 import { rollbackOf, type VaultTurn } from './turn.js'
 
-/** The store's clock has only whole seconds. */
+/** Tolerance for the store's clock, which has a resolution of one second. */
 const STORE_CLOCK_SLACK_MS = 2_000
 
 interface PruneSurveyInit {
   rules: PruneRules
-  /** The packs that the prune may delete. It doesn't judge later ones. */
+  /** The packs that the prune may delete. Packs that are uploaded later are not considered. */
   packs: readonly string[]
   isPurging: boolean
   local: LocalPages
 }
 
-/** The one survey of a prune. Call {@link read} once, and {@link close} in any case. */
+/**
+ * Determines which snapshots, catalogs and packs a prune must keep. Call {@link read} once, and
+ * always call {@link close}.
+ */
 export class PruneSurvey {
   readonly #turn: VaultTurn
   readonly #init: PruneSurveyInit
-  /** The snapshots that the plan drops, until they are retired. */
+  /** The snapshots that the plan drops, but that have not been retired yet. */
   readonly #dropped = new Set<string>()
   readonly #roots = new Set<string>()
   readonly #damage: string | undefined
   readonly #unsubscribe: () => void
   /** The files that other tasks have made cold since the last {@link catchUp}. */
   #released: ScratchTable<FileId>
-  /** The number of the task's pauses that the marks account for. */
+  /** The task's pause count at the time the marks were last updated. */
   #pauses: number
   #found!: {
     inventory: Inventory
@@ -52,7 +58,7 @@ export class PruneSurvey {
     marks: Survey
     holds: HoldFacts
     orphans: OrphanedFiles
-    /** Packs that the store received after this time belong to a backup that has not finished. */
+    /** Packs that were uploaded after this time belong to an unfinished backup. */
     settledMs: number
   }
 
@@ -66,44 +72,52 @@ export class PruneSurvey {
     this.#unsubscribe = repository.onRelease((fileId) => this.#released.push(fileId))
   }
 
+  /** Stops tracking the files that other tasks make cold. */
   close(): void {
     this.#unsubscribe()
   }
 
-  /** The blobs that the remaining roots need. */
+  /** The survey that marks the blobs that the remaining roots need. */
   get marks(): Survey {
     return this.#found.marks
   }
 
-  /** The snapshots that could be read at the beginning, oldest first. */
+  /** The snapshots that were readable when the survey started, oldest first. */
   get snapshots(): readonly VaultSnapshot[] {
     return this.#found.snapshots
   }
 
-  /** False if other tasks have run since the marks were last brought up to date. */
+  /** False if other tasks have run since the marks were last updated. */
   get isCurrent(): boolean {
     return this.#pauses === this.#turn.pauses
   }
 
-  /** Whether the marks include all that a snapshot or a foreign catalog needs. */
+  /**
+   * Checks whether a snapshot or foreign catalog has been traversed, so that everything it needs is
+   * marked.
+   */
   hasFollowed(name: string): boolean {
     return this.#roots.has(name)
   }
 
-  /** Call it when the dropped snapshots are retired. If the store lists one again after its deletion, it counts as a new root. */
+  /**
+   * Forgets the dropped snapshots. Call it once they have been retired. If the store lists one
+   * again after its deletion, it is then treated as a new root.
+   */
   forgetDropped(): void {
     this.#dropped.clear()
   }
 
   /**
-   * Reads the snapshots and catalogs, and follows those that the planner would keep.
+   * Reads the snapshots and catalogs, and traverses those that the planner would keep.
    *
-   * @throws the error of an obstacle that makes the survey pointless, and the errors of the store
+   * @throws the error for any obstacle that makes the survey pointless, and any error from the
+   *   store
    */
   async read(): Promise<void> {
     const turn = this.#turn
     const { rules, local, isPurging } = this.#init
-    // It costs a lookup for each pack, and the planner ignores it in these cases.
+    // This costs a lookup for each pack, so skip it in the cases in which the planner ignores it.
     const settledMs =
       rules.isAsked || isPurging ? Number.POSITIVE_INFINITY : await settledUntilMs(turn)
     const { inventory, snapshots, catalogs } = await readInventory(turn, rules, isPurging)
@@ -120,7 +134,7 @@ export class PruneSurvey {
     }
     const marks = await Survey.of(turn, unfollowed(false, true), local)
     await marks.addSnapshots(unfollowed(false, false), 'branch')
-    // Losses make the planner keep more snapshots, and the survey continues with those.
+    // If there are losses, the planner keeps more snapshots, so traverse those as well.
     await marks.addSnapshots(unfollowed(marks.hasLosses, true))
     await marks.addSnapshots(unfollowed(marks.hasLosses, false), 'branch')
     const holds = await keepColdFiles(turn, marks, catalogs, [...reasons.keys()])
@@ -137,7 +151,10 @@ export class PruneSurvey {
     this.#found = { inventory, snapshots, marks, holds, orphans, settledMs }
   }
 
-  /** Returns the facts as they are now. Their list of packs can be read only until the task yields. */
+  /**
+   * Returns the current facts for the planner. Their list of packs can be iterated only until the
+   * task yields its turn.
+   */
   facts(): PruneFacts {
     const { inventory, marks, holds, orphans } = this.#found
     const { pauses } = this.#turn
@@ -165,7 +182,7 @@ export class PruneSurvey {
         neededBlobs,
         neededBytes,
         isReliable: repository.isReliable(name),
-        // A pack whose table can't be read may have any blob.
+        // A pack whose table can't be read may contain any blob.
         isDoubtful: marks.doubtfulPacks.has(name) || (marks.lacksBlobs && pack === undefined),
         isHeld: marks.heldPacks.has(name),
         isOfUnfinishedBackup:
@@ -175,16 +192,16 @@ export class PruneSurvey {
   }
 
   /**
-   * Marks what other tasks have begun to need while the prune has paused: new snapshots, cold files and hold lists.
-   * Afterwards {@link isCurrent} is true.
+   * Marks the data that other tasks started to need while the prune was paused: new snapshots, cold
+   * files and hold lists. Afterwards, {@link isCurrent} is true.
    *
-   * @throws DATA_LOSS if damage has turned up meanwhile
+   * @throws DATA_LOSS if corruption was found in the meantime
    */
   async catchUp(): Promise<void> {
     const turn = this.#turn
     const { repository, options } = turn
     const { marks } = this.#found
-    // Marking yields too.
+    // Loop, because marking can itself yield to other tasks.
     while (!this.isCurrent) {
       this.#pauses = turn.pauses
       const doubtful = marks.doubtfulPacks.size
@@ -207,12 +224,17 @@ export class PruneSurvey {
   }
 }
 
+/** Converts a pack's index record into the form that the planner uses. */
 export function tableFactOf({ kind, number, blobs, parts }: IndexedPack): PackTableFact {
   const sizeBytes = parts * PART_BYTES
   return { kind, number, blobs, sizeBytes, payloadBytes: sizeBytes - PART_BYTES }
 }
 
-/** @throws the error of an obstacle as soon as it is certain */
+/**
+ * Reads the vault's snapshots and foreign catalogs, without traversing them.
+ *
+ * @throws the error for an obstacle as soon as one is found
+ */
 async function readInventory(turn: VaultTurn, rules: PruneRules, isPurging: boolean) {
   const { member, repository, options } = turn
   const { snapshots, unreadable } = await repository.snapshots(options)
@@ -233,7 +255,7 @@ async function readInventory(turn: VaultTurn, rules: PruneRules, isPurging: bool
   const { newest, complete, damage } = turn.vault.state
   const hasKnownLosses = damage?.hasLosses === true && complete !== undefined
   const inventory: Inventory = {
-    // Neither clock alone may make a snapshot expire.
+    // Use the earlier of the two clocks, so that a single wrong clock can't expire a snapshot.
     nowMs: Math.min(confirmedNow(member.clock), repository.store.now() + STORE_CLOCK_SLACK_MS),
     retention: retentionOf(view),
     snapshots: snapshots.map((snapshot) => ({
@@ -256,7 +278,7 @@ async function readInventory(turn: VaultTurn, rules: PruneRules, isPurging: bool
   return { inventory, snapshots, catalogs: foreign.valid }
 }
 
-/** Finds out why a snapshot or a catalog could not be decoded. */
+/** Determines why a snapshot or catalog could not be decoded. */
 async function conditionOf(
   { repository, vault, options }: VaultTurn,
   name: string,
@@ -268,7 +290,10 @@ async function conditionOf(
   return isForeign ? 'foreign-key' : 'unknown-format'
 }
 
-/** Returns the store's time of the newest snapshot, or infinity if no backup is outstanding. */
+/**
+ * Returns the upload time of the newest snapshot by the store's clock, or Infinity if no backup is
+ * pending.
+ */
 async function settledUntilMs(turn: VaultTurn): Promise<number> {
   const { name = '', height } = turn.vault.state.newest ?? {}
   const isCurrent = height === lastHeight(await turn.view())

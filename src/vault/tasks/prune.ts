@@ -1,6 +1,7 @@
 /**
- * The task `prune`, which frees what no snapshot and no cold file needs. It only connects three parts: `PruneSurvey`
- * reads the facts, `planPrune` decides, and the executor acts. See docs/internals/vaults.md.
+ * The `prune` task, which deletes the data that no snapshot or cold file needs. This file only
+ * connects three parts: `PruneSurvey` gathers the facts, `planPrune` decides, and the executor
+ * acts. See docs/internals/vaults.md.
  */
 
 import { hash } from 'node:crypto'
@@ -28,14 +29,19 @@ import { deleteRetired, reinstateIfNeeded } from './retired.js'
 import type { LocalPages } from './survey.js'
 import type { VaultTurn } from './turn.js'
 
-/** If one of these tasks has failed, the vault may be full. Then any gain is enough. */
+/**
+ * The tasks whose failure suggests that the vault is full. After such a failure, a prune runs
+ * however little it would free.
+ */
 const URGENT_AFTER: readonly string[] = ['backup', 'cool', 'prune']
 
 /**
- * Prunes a vault. A scheduled prune surveys it only if there is enough to gain, and otherwise deletes what is already
- * retired. A dry run only reports the plan, and writes nothing to the store.
+ * Deletes unneeded data from a vault. A scheduled prune surveys the vault only if that is likely to
+ * be worthwhile, and otherwise just deletes the objects that are already retired. A dry run only
+ * reports the plan, and writes nothing to the store.
  *
- * @throws DATA_LOSS or FAILED_PRECONDITION if it is uncertain what the vault needs, and the errors of the store
+ * @throws DATA_LOSS or FAILED_PRECONDITION if it is uncertain which data the vault needs, and any
+ *   error from the store
  */
 export async function prune(turn: VaultTurn, request: TaskOptions): Promise<void> {
   const { prunedAtMs, purges, failures } = turn.vault.state
@@ -44,7 +50,7 @@ export async function prune(turn: VaultTurn, request: TaskOptions): Promise<void
     prunedAtMs === 0 ||
     failures.some(({ task, isUnreadable }) => URGENT_AFTER.includes(task) && !isUnreadable) ||
     purges !== (await purgesOf(await turn.view()))
-  // It lists all packs, so a lost one is noticed within a day.
+  // This lists all packs, so a lost pack is detected within a day.
   await turn.look()
   await turn.checkNothingRefused()
   await turn.checkNothingNewer()
@@ -104,7 +110,11 @@ async function surveyAndPrune(
   await turn.note({ prunedAtMs: member.clock.now(), purges: purged })
 }
 
-/** @returns false if a damaged pack has stayed that would otherwise have been deleted or repacked */
+/**
+ * Executes a prune's plan: it drops roots, deletes unused packs, and then repacks.
+ *
+ * @returns false if a corrupt pack was kept that would otherwise have been deleted or repacked
+ */
 async function carryOut(
   turn: VaultTurn,
   request: TaskOptions,
@@ -119,7 +129,7 @@ async function carryOut(
   await emptyQueue(turn)
   await reviewBranches(turn, () => survey.marks.overlay(['own']), survey.snapshots)
   await survey.catchUp()
-  // Other tasks may have begun to need more blobs.
+  // Plan the packs again after a pause, because other tasks may now need more blobs.
   const packs = plannedAt === turn.pauses ? plan : planPacks(survey.facts(), request)
   // Deletions come first, because a full vault has no space for new packs.
   await retireUnused(turn, packs.deletions, survey)
@@ -130,7 +140,11 @@ async function carryOut(
   return packs.sparedPacks === 0 && packs.repacks.every(({ name }) => !index.pack(name))
 }
 
-/** @throws DATA_LOSS if a loss was noticed during the task */
+/**
+ * Deletes as many retired objects as possible.
+ *
+ * @throws DATA_LOSS if a loss was detected during the task
+ */
 async function emptyQueue(turn: VaultTurn): Promise<void> {
   await deleteRetired(turn)
   if (turn.hasNewLosses) throw damagedMeanwhile(turn)
@@ -152,7 +166,10 @@ function reportLosses(
   }
 }
 
-/** Returns a hash that changes with each purge, and when the last file has given up a segment with purged bytes. */
+/**
+ * Returns a hash of all purges. It changes with each purge, and again when the last file stops
+ * using a segment that contains purged data.
+ */
 export async function purgesOf(view: View): Promise<string> {
   const all = await purges(view)
   const text = all

@@ -1,4 +1,7 @@
-/** Downloads what a write of a recall will ask for: the chunks of many files at once, sorted by their packs. */
+/**
+ * Prefetches the chunks that a recall is about to write. It downloads the chunks of many files
+ * together, in pack order.
+ */
 import type { CID } from 'multiformats/cid'
 import { batches } from '../../base/index.js'
 import {
@@ -15,13 +18,18 @@ import type { WriteInit } from '../../write/index.js'
 import { TURN_LOOKUPS } from '../repository/checked-db.js'
 import type { VaultTurn } from './turn.js'
 
-/** A large file is downloaded in spans of this size. Three of them are in memory. */
+/**
+ * Size of the spans in which a large file is downloaded, in bytes. Up to three spans are kept in
+ * memory.
+ */
 const SPAN_BYTES = 16 * 2 ** 20
 
 /**
- * It never fails. The write reads what it doesn't return in the usual way, which knows all sources and their errors.
+ * Returns a loader that serves the blocks of these files from bulk downloads. The loader never
+ * throws. If it doesn't return a block, the write falls back to an ordinary read, which tries all
+ * sources and reports their errors.
  *
- * @param files many small ones, or one of any size
+ * @param files either many small files, or a single file of any size
  */
 export function recallLoader(
   turn: VaultTurn,
@@ -43,7 +51,8 @@ export function recallLoader(
   const download = async (offset: number, loaded: Map<string, Uint8Array>) => {
     const wanted: { digest: Digest; place: string }[] = []
     for await (const digests of batches(chunksIn(offset), TURN_LOOKUPS)) {
-      // An interrupted recall has stored some, and other files may have them too.
+      // Skip the chunks that are already stored, from an interrupted recall or as part of other
+      // files.
       const isHere = await member.store.has(digests, options)
       for (const digest of digests.filter((_, at) => !isHere[at]))
         wanted.push({ digest, place: repository.placeOf(digest) })
@@ -58,11 +67,12 @@ export function recallLoader(
   ): Promise<void> => {
     const { pauses, vault } = turn
     try {
-      // A copy, because a view on a tiny chunk would keep its whole frame in memory.
+      // Copy the bytes, because a view of a tiny chunk would keep its whole frame in memory.
       for await (const [{ digest }, bytes] of repository.readSorted(wanted, options))
         if (bytes !== undefined) loaded.set(digestKey(digest), new Uint8Array(bytes))
     } catch (error) {
-      // The store retries a request only during the turn in which it began, but downloads continue across pauses.
+      // The store retries a request only during the turn in which it started, but downloads
+      // continue across pauses, so retry here.
       const isSameTurn = turn.pauses === pauses && turn.vault.turn === vault.turn
       if (isSameTurn || options.signal.aborted) throw error
       await read(

@@ -1,4 +1,7 @@
-/** Copies the needed blobs of packs into new ones and reads those back, so that the executor can retire the old packs. */
+/**
+ * Copies the needed blobs of packs into new packs and reads those back, so that the executor can
+ * retire the old packs.
+ */
 import { batches, DpsError, freeMemory, humanBytes } from '../../base/index.js'
 import type { Digest } from '../../content/index.js'
 import { paddedBytes } from '../format/envelope.js'
@@ -18,26 +21,31 @@ import { deleteRetired } from './retired.js'
 import type { PackUse } from './survey.js'
 import type { VaultTurn } from './turn.js'
 
-/** Number of packs that are copied before they are deleted. In a vault without the space for that, it is one. */
+/**
+ * Number of packs that are copied before the originals are deleted. If the vault doesn't have
+ * enough free space for that, they are copied one at a time.
+ */
 const REWRITTEN_AT_ONCE = 32
-/** Space for the table of a new pack, and for a catalog. */
+/** Extra space, in bytes, that a repack needs for the table of a new pack and for a catalog. */
 const SPARE_BYTES = 2 ** 20
 
 interface Repack extends RepackStep {
   pack: IndexedPack
-  /** It grows when the survey catches up with other tasks. */
+  /**
+   * The needed blobs of the pack. More may be added when the survey catches up with other tasks.
+   */
   use: PackUse
 }
 
 interface Repacking {
   survey: PruneSurvey
-  /** The uploaded packs that need not be read back any more. */
+  /** The uploaded packs that don't have to be read back again. */
   checked: Set<string>
 }
 
 /**
- * Merges small tree packs, and retires them. Call it before the task uploads anything, and not while another task has
- * paused.
+ * Merges small tree packs into larger ones, and retires the originals. Call it before the task
+ * uploads anything, and only while no other task is paused.
  */
 export async function mergeTreePacks(turn: VaultTurn): Promise<void> {
   const { repository, vault } = turn
@@ -54,14 +62,15 @@ export async function mergeTreePacks(turn: VaultTurn): Promise<void> {
   })
   const copied = await copyNeeded(turn, repacks, new Set())
   await confirmCopies(turn)
-  // After a loss, the old packs stay until a prune has found out which copies are intact.
+  // After a loss, keep the old packs until a prune has determined which copies are intact.
   if (!turn.hasNewLosses) await retireCopied(turn, copied)
 }
 
 /**
- * Carries out the repacks of a prune. A pack stays if one of its needed blobs can't be read.
+ * Executes the repack steps of a prune. A pack is kept if one of its needed blobs can't be read.
  *
- * @throws RESOURCE_EXHAUSTED if the vault has no space to copy even one pack at a time
+ * @throws RESOURCE_EXHAUSTED if the vault doesn't have enough free space to copy even one pack at a
+ *   time
  */
 export async function repackAll(
   turn: VaultTurn,
@@ -80,14 +89,17 @@ export async function repackAll(
       await repack(turn, repacks, repacking)
     } catch (error) {
       if (!(error instanceof StoreFullError)) throw error
-      // Only a flush makes the packer forget the blobs that have not arrived.
+      // Only a flush makes the packer discard the blobs that were not uploaded.
       await packer.flush().catch(unlessFull)
       await repackOneByOne(turn, repacks, repacking)
     }
   }
 }
 
-/** Begins with the pack that has the least left to copy. Each one frees space for the next. */
+/**
+ * Repacks one pack at a time, starting with the one that has the least data left to copy. Each one
+ * frees space for the next.
+ */
 async function repackOneByOne(
   turn: VaultTurn,
   repacks: readonly Repack[],
@@ -105,7 +117,10 @@ async function repackOneByOne(
     await repack(turn, [each], repacking).catch(lacksRoom(bytes))
 }
 
-/** The error of a full store suggests a prune. This one says how much space the prune itself needs. */
+/**
+ * Returns an error handler for a full store. It replaces the usual suggestion to prune with the
+ * amount of free space that the prune itself needs.
+ */
 function lacksRoom(copiedBytes: number): (error: unknown) => never {
   return (cause) => {
     if (!(cause instanceof StoreFullError)) throw cause
@@ -126,7 +141,7 @@ async function repack(
     for (const { name } of left) copied.delete(name)
     for (const each of await copyNeeded(turn, left, checked)) copied.set(each.name, each)
     await survey.catchUp()
-    // Another task has begun to need more of them.
+    // Repeat for the packs in which another task has started to need more blobs.
     left = repacks.filter(({ use }, at) => use.neededBlobs > before[at]!)
   }
   await confirmCopies(turn)
@@ -136,7 +151,10 @@ async function repack(
   await renewLocks(turn)
 }
 
-/** Whether this task has already copied a blob, for example from the twin of a tree pack. */
+/**
+ * Checks whether this task has already copied a blob, for example from the second copy of a tree
+ * pack.
+ */
 function isCopied(
   { repository }: VaultTurn,
   packer: Packer,
@@ -160,7 +178,11 @@ async function uncopiedBlobs(
     .map(([digest]) => ({ digest }))
 }
 
-/** Copies the needed blobs into new packs, and reads those back. @returns the packs of which it has copied all */
+/**
+ * Copies the needed blobs into new packs, and reads those packs back.
+ *
+ * @returns the packs whose needed blobs were all copied
+ */
 async function copyNeeded(
   turn: VaultTurn,
   repacks: readonly Repack[],
@@ -184,7 +206,7 @@ async function copyNeeded(
       unlessDamaged(error)
       await repository.noteDamaged(name)
     }
-    // Each pack is read only once, so its cached parts would just take memory.
+    // Each pack is read only once, so caching its parts would just waste memory.
     repository.reader.forget()
     await turn.pass()
   }
@@ -202,7 +224,10 @@ async function copyNeeded(
   return copied
 }
 
-/** Writes a catalog that vouches for the new packs: a store that is rolled back to before them is missing it too. */
+/**
+ * Writes a catalog after the new packs, so that a rollback is detectable: a store that is rolled
+ * back to before the packs is also missing the catalog.
+ */
 async function confirmCopies(turn: VaultTurn): Promise<void> {
   const { uploaded } = await turn.packer()
   const last = [...uploaded].at(-1)

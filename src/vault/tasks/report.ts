@@ -1,73 +1,95 @@
-/** What a task tells the person who has started it. */
+/** The requests that start vault tasks, and the reports that the tasks return to the user. */
 import type { DriveLocation } from '../../store/index.js'
 
-/** `cool` moves contents into the cold tier. `recall` fetches those that are lost or no longer cold. */
+/**
+ * The names of all vault tasks. `cool` offloads files to the cold tier, and `recall` downloads
+ * files that the cluster has lost or that should no longer be cold.
+ */
 export const VAULT_TASKS = ['backup', 'recall', 'lock', 'cool', 'prune', 'check'] as const
 export type VaultTask = (typeof VAULT_TASKS)[number]
 
 export interface VaultTaskRequest {
   name: string
   task: VaultTask
-  /** `check` reads all packs, and `prune` rewrites all that have unneeded bytes. */
+  /** Makes `check` read all packs, and `prune` rewrite every pack that contains unneeded data. */
   all?: boolean
-  /** `prune` gives up what is damaged. */
+  /** Allows `prune` to discard corrupt data. */
   force?: boolean
-  /** `prune` gives up what only a former cluster needs, or a past that this cluster has left. */
+  /**
+   * Allows `prune` to discard data that only a previous cluster or a diverged branch of the history
+   * needs.
+   */
   abandoned?: boolean
-  /** From an earlier report. Without it, a prune that would give something up only lists that. */
+  /**
+   * The confirmation hash from an earlier report. Without it, a prune that would lose data only
+   * lists the losses.
+   */
   confirmation?: string
-  /** `prune` only reports its plan. Version 0.2.0 would ignore this, so such a request is a call of its own. */
+  /**
+   * Makes `prune` only report its plan. Version 0.2.0 would ignore this field, so dry runs use a
+   * separate protocol method.
+   */
   dryRun?: boolean
-  /** The CIDs of files that `backup` then reads back from the vault. */
+  /** The CIDs of files that `backup` downloads and verifies after it has finished. */
   verify?: string[]
 }
 
 export interface TaskOptions extends VaultTaskRequest {
-  /** False if the schedule has begun the task. */
+  /** True if the user started the task, and false if it was scheduled. */
   isAsked: boolean
 }
 
 export interface VaultActivity {
   task: VaultTask
   doneBytes: number
-  /** Says why the task waits for the store. Empty if it doesn't. */
+  /** A message that explains why the task is waiting for the store. Empty if it is not waiting. */
   notice: string
 }
 
-/** Fields that a task doesn't concern are 0. */
+/** The result of a vault task. Counters that don't apply to the task are 0. */
 export interface VaultReport {
-  /** The newest snapshot, and whether it lacks no file. */
+  /** The id of the newest snapshot. `isComplete` is true if no file is missing from it. */
   snapshotId?: string
   isComplete?: boolean
-  /** The size of the vault afterwards. */
+  /** The size of the vault after the task, in bytes. */
   storedBytes?: number
-  /** Files that were copied, restored on trial, or fetched. */
+  /** The number of files that were backed up, test-restored or recalled. */
   files: number
   uploadedBytes: number
   freedBytes: number
   droppedSnapshots: number
   packs: number
   checkedPacks: number
-  /** The time until which Object Lock may keep objects that are no longer needed. */
+  /** The time until which Object Lock may prevent the deletion of unneeded objects. */
   lockedUntilMs: number
-  /** What a prune gives up: one line for each of the first {@link LISTED_MAX} things. */
+  /** What a prune would lose, with one line for each of the first {@link LISTED_MAX} losses. */
   losses?: string[]
-  /** Set if the prune has deleted nothing, because these losses need a confirmation. */
+  /**
+   * The hash with which the user can confirm `losses`. If it is set, the prune has deleted nothing.
+   */
   confirmation?: string
-  /** Cold files that a prune has kept only for former clusters. */
+  /** The number of cold files that a prune kept only because previous clusters hold them. */
   heldFiles?: number
-  /** Set after a dry run of a prune. */
+  /** The plan of a prune. It is set only after a dry run. */
   plan?: ReportedPlan
-  /** Those files of `verify` that the vault has returned intact, and the drives that it is on. */
+  /**
+   * The files in the request's `verify` list that were read back intact, and the physical drives
+   * that the vault is on.
+   */
   verified?: { cids: string[]; location: DriveLocation }
-  /** What is wrong with the vault or the snapshot as a whole. */
+  /** Problems that affect the vault or the snapshot as a whole. */
   findings: string[]
-  /** The number of files that have a problem, and the first {@link LISTED_MAX} of them. */
+  /**
+   * The number of files that have a problem. `problems` lists the first {@link LISTED_MAX} of them.
+   */
   problemCount: number
   problems: { path: string; reason: string }[]
 }
 
-/** The fields are described in `protos/dps/api/v1/vaults.proto`. */
+/**
+ * The plan that a dry run of a prune reports. The fields are described in
+ * `protos/dps/api/v1/vaults.proto`.
+ */
 export interface ReportedPlan {
   steps: ReportedStep[]
   stepCount: number
@@ -82,9 +104,13 @@ export interface ReportedStep {
   freedBytes: number
 }
 
-/** Keeps a report below the limit of a message. */
+/**
+ * Maximum number of entries in each list of a report, which keeps the report within the message
+ * size limit.
+ */
 export const LISTED_MAX = 500
 
+/** Creates a report in which all counters are 0 and all lists are empty. */
 export function emptyReport(): VaultReport {
   return {
     files: 0,
@@ -100,14 +126,22 @@ export function emptyReport(): VaultReport {
   }
 }
 
+/**
+ * Counts a file's problem in a report, and lists it unless the report already has
+ * {@link LISTED_MAX} problems.
+ */
 export function addProblem(report: VaultReport, path: string, reason: string): void {
   if (report.problemCount++ < LISTED_MAX) report.problems.push({ path, reason })
 }
 
-/** Number of names that an alert lists. */
+/** Maximum number of names that an alert lists. */
 export const NAMED_MAX = 3
 
-/** Lists the first few names. @param count the number of all, if `names` has only the first ones */
+/**
+ * Joins the first few names with commas, and appends "and N more" if there are others.
+ *
+ * @param count the total number of names, if `names` contains only the first ones
+ */
 export function some(names: readonly string[], count = names.length): string {
   const more = count > NAMED_MAX ? ` and ${count - NAMED_MAX} more` : ''
   return names.slice(0, NAMED_MAX).join(', ') + more

@@ -1,4 +1,7 @@
-/** Works through the queue of retired objects: it reads the facts, asks `planQueue` for the next action, and takes it. */
+/**
+ * Processes the queue of retired objects, which are waiting to be deleted. It gathers the facts,
+ * asks `planQueue` for the next action, and carries it out.
+ */
 import { DpsError, yieldEvery } from '../../base/index.js'
 import { retiredObjects } from '../../metadata/index.js'
 import { isObjectName } from '../format/envelope.js'
@@ -37,11 +40,11 @@ function kindOf(name: string): QueuedObject['kind'] {
 }
 
 /**
- * Surveys the vault if its queue is in doubt, and reinstates the retired packs and snapshots if anything is missing.
- * The task must have listed all packs.
+ * Surveys the vault if its deletion queue has not been verified, and puts the retired packs and
+ * snapshots back into use if anything is missing. The task must have listed all packs.
  *
- * @returns whether it has reinstated them
- * @throws FAILED_PRECONDITION if a dry run would have to
+ * @returns true if the objects were reinstated
+ * @throws FAILED_PRECONDITION if this is a dry run and the objects would have to be reinstated
  */
 export async function reinstateIfNeeded(
   turn: VaultTurn,
@@ -70,9 +73,9 @@ export async function reinstateIfNeeded(
     )
   }
   const { damage = { message: REINSTATED_TEXT, hasLosses: false } } = turn.vault.state
-  // A loss that was reported before is not reported again.
+  // Don't report a loss that has already been reported.
   if (review === 'own-loss' && !damage.hasLosses) {
-    // The locks of retired objects were not renewed.
+    // Reset the lock time, because the locks of retired objects were not renewed.
     await turn.note({ damage: { ...damage, isTreated: false }, lockedUntilMs: 0 })
     turn.report.findings.push(REINSTATED_TEXT)
   }
@@ -81,7 +84,7 @@ export async function reinstateIfNeeded(
   return true
 }
 
-/** Surveys all roots, without the retired objects. */
+/** Surveys all roots to find out whether the vault is complete without its retired objects. */
 async function reviewQueue(turn: VaultTurn): Promise<QueueFacts['review']> {
   const { member, repository, options } = turn
   const { snapshots, unreadable } = await repository.snapshots(options)
@@ -101,10 +104,10 @@ async function reviewQueue(turn: VaultTurn): Promise<QueueFacts['review']> {
 }
 
 /**
- * Deletes retired objects, oldest first. It stops at the first lock and at a new loss, and leaves a queue alone that is
- * in doubt.
+ * Deletes retired objects, oldest first. It stops at the first locked object or newly detected
+ * loss, and does nothing if the queue has not been verified.
  *
- * @param options.isBrief for a task that has not listed all packs
+ * @param options.isBrief must be true if the task has not listed all packs
  */
 export async function deleteRetired(
   turn: VaultTurn,
@@ -124,7 +127,10 @@ export async function deleteRetired(
   }
 }
 
-/** For each blob of a retired pack, reads another pack that has it, unless that is in `proven`. Wrong bytes count as a new loss. */
+/**
+ * Verifies that the blobs of a retired pack exist elsewhere, by reading another pack that contains
+ * each of them. Packs in `proven` are skipped. Any corruption counts as a new loss.
+ */
 async function readReplacements(
   turn: VaultTurn,
   retired: string,
@@ -140,7 +146,7 @@ async function readReplacements(
     if (name === undefined || proven.has(name)) continue
     if (repository.damaged.has(name)) {
       if (await repository.read(digest, options).catch(unlessDamaged)) continue
-      // The damage may have grown. Only a survey can tell whether that matters.
+      // The corruption may have spread. Only a survey can tell whether it affects needed data.
       if ((await reviewQueue(turn)) !== 'whole') await repository.noteLoss()
     } else if (!(await repository.readWhole(name, options))) await repository.noteDamaged(name)
     proven.add(name)

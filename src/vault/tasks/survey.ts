@@ -1,4 +1,21 @@
-/** Follows the snapshots and the cold files down to their chunks. It marks the blobs that they need, and notes what is missing. */
+/**
+ * The mark phase of a vault's garbage collection. A survey traverses snapshots and cold files down
+ * to their chunks, marks the blobs that they need, and records what is missing. Prunes, checks and
+ * repairs all use it.
+ *
+ * A mark is one byte for each row of a pack's table, so even a vault with millions of blobs can be
+ * surveyed in memory. The byte records which kinds of root need the blob, and whether it has
+ * already been traversed as a page or a file. Subtrees that snapshots share are therefore visited
+ * only once.
+ *
+ * Marks apply to individual copies of a blob, because a prune deletes all unmarked copies. If a
+ * blob has surplus copies, or a copy is in an unreliable pack, the copy is read and verified before
+ * it is chosen. Otherwise chunks are only looked up in the index, not downloaded.
+ *
+ * A survey never assumes that data it couldn't see is unneeded. If a page or manifest can't be
+ * read, `isExhaustive` becomes false. If a blob has no intact copy, the packs that list it are
+ * recorded as doubtful. If the store may be withholding a copy, the survey throws.
+ */
 
 import type { CID } from 'multiformats/cid'
 import { yieldEvery } from '../../base/index.js'
@@ -33,12 +50,16 @@ import { coldContents } from './catalog.js'
 import { blobsInVault } from './copy-files.js'
 import type { VaultTurn } from './turn.js'
 
-/** Bits of a mark. The same bytes may be a user's chunk and a page, so being needed doesn't mean being followed. */
+/**
+ * The bits of a mark that record how a blob was traversed. The same bytes can be both a user's
+ * chunk and a page, so a blob that is needed has not necessarily been traversed.
+ */
 const FOLLOWED_AS_PAGE = 1
 const FOLLOWED_AS_FILE = 2
 /**
- * The other bits say which kind of root needs a blob: this cluster's snapshots and cold files, the snapshots of another
- * branch, or a hold. All three keep the blob. A weaker claim is not recorded below a page or a file that has a stronger one.
+ * The bits of a mark that record which kind of root needs a blob, from strongest to weakest: this
+ * cluster's snapshots and cold files, the snapshots of another branch, or a hold. Any of them keeps
+ * the blob. A weaker claim is not recorded below a page or file that already has a stronger one.
  */
 const CLAIMS = { own: 4, branch: 8, held: 16 }
 const ANY_CLAIM = CLAIMS.own | CLAIMS.branch | CLAIMS.held
@@ -46,41 +67,65 @@ const ANY_CLAIM = CLAIMS.own | CLAIMS.branch | CLAIMS.held
 type Claim = keyof typeof CLAIMS
 
 export interface PackUse {
-  /** One mark for each row of the pack's table. 0 if nothing needs this copy of the blob. */
+  /**
+   * One mark for each row of the pack's table. A mark is 0 if nothing needs that copy of the blob.
+   */
   marks: Uint8Array
   neededBlobs: number
   neededBytes: number
 }
 
-/** Gives the pages that this member has. They need not be downloaded. */
+/**
+ * Returns a metadata page from this member's own storage, so that it doesn't have to be downloaded.
+ * Returns undefined if the member doesn't have it.
+ */
 export type LocalPages = (name: PageName) => Uint8Array | undefined
 
+/**
+ * Marks the blobs in a vault that snapshots and cold files need, and collects what is missing or
+ * corrupt.
+ */
 export class Survey {
-  /** By the name of the pack. A pack that nothing needs has none. */
+  /** The marks of each pack, keyed by pack name. A pack that nothing needs has no entry. */
   readonly uses = new Map<string, PackUse>()
-  /** Files that the vault should have, and can't restore. A past version of a cold file has its CID as path. */
+  /**
+   * The files that the vault should have but can't restore. For an earlier version of a cold file,
+   * the path is its CID.
+   */
   readonly lostFiles = new Map<string, { fileId: FileId; path: string }>()
-  /** Snapshots that have lost pages or blocks. */
+  /** The snapshots that are missing pages or history blocks. */
   readonly brokenSnapshots = new Set<VaultSnapshot>()
-  /** Pages, manifests and lists of blocks that have too few sound copies, by the keys of their digests. */
+  /**
+   * The digest keys of the pages, manifests and history block lists that have too few intact
+   * copies.
+   */
   readonly weakBlobs = new Set<string>()
-  /** Packs that list a needed blob of which no copy could be read. */
+  /** The packs that list a needed blob that has no readable copy. */
   readonly doubtfulPacks = new Set<string>()
-  /** Packs with cold files of other clusters. Those clusters lack the key with which this one would rewrite them. */
+  /**
+   * The packs that contain cold files of other clusters. Those clusters don't have the key with
+   * which this cluster would rewrite them.
+   */
   readonly heldPacks = new Set<string>()
-  /** False if a page or a manifest could not be read. Then blobs without a mark may be needed all the same. */
+  /** False if a page or manifest could not be read. Unmarked blobs may then still be needed. */
   isExhaustive = true
-  /** Whether {@link unneededFiles} has met a lost page. */
+  /** True if {@link unneededFiles} encountered a lost page, and so may have missed files. */
   hidesFiles = false
-  /** Whether a needed blob has no sound copy, also one that only another cluster needs. */
+  /** True if some needed blob has no intact copy, even if only another cluster needs it. */
   lacksBlobs = false
   readonly #turn: VaultTurn
   readonly #view: View
   readonly #local: LocalPages | undefined
   readonly #pace = yieldEvery(TURN_LOOKUPS)
-  /** For each claim, the files of the last snapshot, if all of them were followed. */
+  /**
+   * For each claim, the files of the last snapshot if it was fully traversed. The next snapshot is
+   * compared against them.
+   */
   readonly #bases: Partial<Record<Claim, CoveredFiles | undefined>> = {}
-  /** For an overlay: the survey that it extends, and the bits of the claims that count. */
+  /**
+   * Set if this is an overlay: the survey that it extends, and the bits of the claims that it
+   * inherits.
+   */
   #parent: { survey: Survey; claims: number } | undefined
 
   private constructor(turn: VaultTurn, view: View, local: LocalPages | undefined) {
@@ -90,8 +135,11 @@ export class Survey {
   }
 
   /**
-   * @param snapshots the oldest first
-   * @param local without it, all pages and manifests are read from the vault, as a restore would do
+   * Surveys the given snapshots and all of this cluster's cold files in the vault.
+   *
+   * @param snapshots the snapshots, oldest first
+   * @param local a local source of pages. Without it, all pages and manifests are read from the
+   *   vault, as in a restore.
    */
   static async of(
     turn: VaultTurn,
@@ -105,8 +153,9 @@ export class Survey {
   }
 
   /**
-   * Returns a survey that begins with the blobs that have one of these claims. What it marks and finds doesn't change
-   * this one, so it can examine roots that are about to be dropped.
+   * Returns a new survey that starts out with the blobs that have one of these claims. Its marks
+   * and findings don't affect this survey, so it can be used to examine roots that are about to be
+   * dropped.
    */
   async overlay(claims: readonly ['own', ...Claim[]]): Promise<Survey> {
     const overlay = new Survey(this.#turn, await this.#turn.view(), this.#local)
@@ -115,24 +164,31 @@ export class Survey {
     return overlay
   }
 
-  /** Follows additional snapshots. It is fastest if each one is similar to the one before. */
+  /**
+   * Traverses additional snapshots, and marks what they need. It is fastest if each snapshot is
+   * similar to the previous one.
+   */
   async addSnapshots(snapshots: readonly VaultSnapshot[], claim: Claim = 'own'): Promise<void> {
     const bases = this.#bases
     for (const snapshot of snapshots)
       bases[claim] = await this.#snapshot(snapshot, bases[claim] ?? bases.own, claim)
   }
 
-  /** For contents that have become cold since the survey began. */
+  /** Marks the blobs of files that have become cold since the survey started. */
   async addColdFiles(fileIds: AsyncIterable<FileId>): Promise<void> {
     for await (const fileId of fileIds)
       if ((await this.#file(fileId, 'own')) === 'unknown') this.isExhaustive = false
   }
 
+  /** True if the survey found a file or snapshot that can't be fully restored. */
   get hasLosses(): boolean {
     return this.lostFiles.size + this.brokenSnapshots.size > 0
   }
 
-  /** Also marks the hold lists of catalogs, and what the vault has of further files. Their absence is no loss. */
+  /**
+   * Marks the hold lists of these catalogs, and whatever the vault has of these additional files.
+   * If any of that is missing, it doesn't count as a loss.
+   */
   async keep(catalogs: readonly Catalog[], fileIds: readonly FileId[]): Promise<void> {
     const { repository } = this.#turn
     for (const name of catalogs.flatMap(({ holds }) => holds))
@@ -140,12 +196,13 @@ export class Survey {
     for (const fileId of fileIds) {
       if ((await this.#file(fileId, 'held')) !== 'unknown') continue
       this.lacksBlobs = true
-      // Without damage, a manifest that is missing was never here, or its own cluster has pruned it.
+      // If no pack is corrupt, a missing manifest was either never uploaded or pruned by its own
+      // cluster.
       if (repository.damaged.size > 0) this.isExhaustive = false
     }
   }
 
-  /** Adds the reliable packs that have a blob of these files to {@link heldPacks}. */
+  /** Adds every reliable pack that contains a blob of these files to {@link heldPacks}. */
   async hold(fileIds: readonly FileId[]): Promise<void> {
     const { repository } = this.#turn
     for (const fileId of fileIds) {
@@ -163,9 +220,9 @@ export class Survey {
   }
 
   /**
-   * Yields the files of further snapshots that the vault has, and neither the drive nor this survey. It marks only
-   * their pages. A file that a snapshot shares with the one before it may be left out. Lost pages set
-   * {@link hidesFiles}.
+   * Yields the files in additional snapshots that are stored in the vault, but are neither in the
+   * drive nor marked by this survey. Only the pages of those snapshots are marked. A file that a
+   * snapshot shares with the previous one may be skipped. A lost page sets {@link hidesFiles}.
    */
   async *unneededFiles(
     snapshots: readonly VaultSnapshot[],
@@ -191,7 +248,10 @@ export class Survey {
     }
   }
 
-  /** Whether all chunks that the vault has of a content are marked. A segment has those of its file, but other manifests. */
+  /**
+   * Checks whether all stored chunks of a file or segment are already marked. It compares chunks,
+   * because a segment shares them with its file but has different manifests.
+   */
   async needsAllOf(fileId: FileId): Promise<boolean> {
     const { repository } = this.#turn
     try {
@@ -207,7 +267,11 @@ export class Survey {
     return true
   }
 
-  /** @returns the base for the next snapshot, if all files of this one were followed */
+  /**
+   * Marks the history blocks, pages and files of one snapshot.
+   *
+   * @returns the base for comparing the next snapshot, or undefined if not all files were traversed
+   */
   async #snapshot(
     snapshot: VaultSnapshot,
     base: CoveredFiles | undefined,
@@ -275,13 +339,16 @@ export class Survey {
     }
   }
 
-  /** @returns `unknown` if a manifest can't be read */
+  /**
+   * Marks the manifests and chunks of a file, and returns whether the vault has all of them. The
+   * result is `unknown` if a manifest can't be read.
+   */
   async #file(fileId: FileId, claim: Claim): Promise<'whole' | 'incomplete' | 'unknown'> {
     const { member, repository, options } = this.#turn
     const cid = cidOfBytes(fileId)
     if (this.#has(digestOf(cid), asStrongAs(claim), FOLLOWED_AS_FILE)) return 'whole'
     const load = async (block: CID) => {
-      // The walk needs no bytes of a file of one chunk, which may be cold.
+      // The walk doesn't need the bytes of a single-chunk file, which may be cold.
       if (this.#local && kindOf(block) === 'chunk') return new Uint8Array(0)
       const here = this.#local && (await getIfIntact(member.store, digestOf(block)))
       return here ?? repository.read(digestOf(block), { ...options, keeps: true })
@@ -309,7 +376,11 @@ export class Survey {
     this.lostFiles.set(`${digestKey(digestOf(cidOfBytes(fileId)))} ${path}`, { fileId, path })
   }
 
-  /** Chooses the copies of a blob that stay. @returns false if it has no sound one */
+  /**
+   * Chooses which copies of a blob to keep, and marks them.
+   *
+   * @returns false if the blob has no intact copy
+   */
   async #mark(kind: PackKind, digest: Digest, bits: number): Promise<boolean> {
     const { repository, options } = this.#turn
     options.signal.throwIfAborted()
@@ -320,7 +391,7 @@ export class Survey {
     for (const copy of copies) {
       if (chosen.length === PACK_COPIES[kind]) break
       if (repository.tableless.has(copy.pack.name)) continue
-      // A copy must prove itself before another one is given up for it.
+      // A copy must be verified before another copy is discarded in its favor.
       const needsProof =
         (copies.length > PACK_COPIES[kind] || !repository.isReliable(copy.pack.name)) &&
         this.#markOf(copy) === 0 &&
@@ -328,9 +399,10 @@ export class Survey {
       if (!needsProof || (await repository.readCopy(copy, digest, { ...options, keeps: true })))
         chosen.push(copy)
     }
-    // A pack whose table is refused may have the missing copy.
+    // The missing copy may be in a pack whose table the store refused to send.
     if (chosen.length < PACK_COPIES[kind]) repository.checkAllSeen()
-    // The store may have sent wrong bytes only this time, so nothing is given up without a sound copy.
+    // The corruption may have been a transient read error, so keep every copy unless one is known
+    // to be intact.
     if (chosen.length === 0) for (const { pack } of copies) this.doubtfulPacks.add(pack.name)
     this.lacksBlobs ||= chosen.length === 0
     for (const copy of chosen) {
@@ -346,7 +418,10 @@ export class Survey {
     return chosen.length > 0
   }
 
-  /** Whether a copy of the blob has one of these claims, and all bits of `followed`. */
+  /**
+   * Checks whether some copy of a blob is marked with one of these claims and with all bits of
+   * `followed`.
+   */
   #has(digest: Digest, claims: number, followed = 0): boolean {
     const matches = (mark: number, among: number) =>
       (mark & among) !== 0 && (mark & followed) === followed

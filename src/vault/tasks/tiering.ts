@@ -1,4 +1,24 @@
-/** Finds the contents that must move between the disks and a vault, and fetches those that are lost or wanted again. */
+/**
+ * Finds the files that must move between the disks and a vault, and implements the `recall` task,
+ * which brings files back. `cool.ts` moves them in the other direction.
+ *
+ * Finding work must be cheap, because the writer polls for it. So it reads the tier index, which
+ * groups files that are treated alike and orders each group by last use. Files that predate their
+ * cold rule or the overflow are not in that index, and `dateUnlisted` adds them in bounded batches.
+ * Reads are recorded only occasionally, so a file becomes cold slightly later than its policy says.
+ * Finding lost files needs a scan of all content records, which runs only on request or if the
+ * cluster reports unreadable files.
+ *
+ * A recall handles two kinds of files: those that no member has anymore, and cold files that no
+ * longer belong in their vault. It stores them through ordinary writes, in pack order so that few
+ * requests are needed, and with small files sharing one write. Lost files come first, in case space
+ * runs out. After a rebuild, every file is lost, but those with a cold policy are just marked as
+ * cold instead of being downloaded.
+ *
+ * A problem with a single file is reported and doesn't stop the task, whereas a full cluster or an
+ * unreachable vault does. A recall yields to other tasks while it writes, because it may be waiting
+ * for the space that offloading frees.
+ */
 
 import type { CID } from 'multiformats/cid'
 import {
@@ -54,34 +74,49 @@ import { recallLoader } from './recall-loader.js'
 import { addProblem, LISTED_MAX, type TaskOptions } from './report.js'
 import { CONTENTS_AT_ONCE, type TurnComponents, type VaultTurn } from './turn.js'
 
-/** The most records that one task reads to complete the index of tiers. */
+/** Maximum number of content records that one task scans to fill in the tier index. */
 const DATED_AT_ONCE = 100_000
-/** Stands for the overflow in `VaultState.datedPolicies`. */
+/** The value that represents the overflow in `VaultState.datedPolicies`. */
 const ANY_POLICY = '*'
-/** Small files share a write, and so the syncs of the disks. */
+/**
+ * Target size of one write during a recall, in bytes. Small files are batched into one write, so
+ * that they share its disk syncs.
+ */
 const RECALLED_BYTES = 4 * 2 ** 20
 const RECALLED_AT_ONCE = 64
-/** What a content costs besides its bytes, as bytes. It limits the number of tiny files in a write. */
+/**
+ * The fixed cost of each file in a write, expressed in bytes. It limits the number of tiny files
+ * per write.
+ */
 const CONTENT_BYTES = 2048
-/** Reads are noted only once in this share of the time after which a file becomes cold. */
+/**
+ * The granularity with which reads are recorded, as a fraction of the time after which an unused
+ * file becomes cold.
+ */
 export const NOTED_SHARE = 0.1
 
 interface TieredContent extends SizedContent {
   content: ContentRecord
 }
 
-/** What the writer has to do, by the index of tiers. */
+/** The offloading and recall work that is pending for a vault, according to the tier index. */
 export interface TieringWork {
-  /** The numbers of contents. `cool` is at least 1 if a policy has begun to name the vault. */
+  /**
+   * The number of files and segments to offload. It is at least 1 if a policy has just started to
+   * use the vault.
+   */
   cool: number
   recall: number
-  /** The cluster's time at which the next cooling is due. */
+  /** The cluster time at which the next file is due for offloading. */
   nextMs: number
-  /** The time that reading the records took. */
+  /** How long the scan took, in milliseconds. */
   scanMs: number
 }
 
-/** Reads only the contents that are due. For those without a date, the time without reads begins now. */
+/**
+ * Counts the files that are due to be offloaded or recalled, reading only their records. Files
+ * without a last-use time get the current time.
+ */
 export async function findTieringWork(
   member: TurnComponents,
   vault: VaultRecord,
@@ -97,7 +132,7 @@ export async function findTieringWork(
   const work = { cool: 0, recall: 0, nextMs: Number.POSITIVE_INFINITY }
   for await (const _ of unwantedCold(view, vault, options)) work.recall++
   for await (const { contents, afterMs } of waitingGroups(view, vault, options)) {
-    // Each cooling writes a catalog. So it waits a little, and takes further contents along.
+    // Every offloading run writes a catalog, so wait a little longer to batch more files together.
     const waitMs = afterMs + Math.min(DAY_MS, NOTED_SHARE * afterMs)
     const untilMs = confirmedNow(clock) - waitMs
     for await (const _ of contents({ fromMs: 1, untilMs })) work.cool++
@@ -112,7 +147,7 @@ export async function findTieringWork(
   return { ...work, scanMs: clock.monotonicMs() - startMs }
 }
 
-/** Whether a node has contents that may move to the overflow vault. */
+/** Checks whether a node stores any files that could be moved to the overflow vault. */
 export async function canRelieve(view: View, vault: VaultRecord, peerId: string): Promise<boolean> {
   const full = { excessBytes: 1, stepBytes: 1, isHigh: true, isFull: true }
   const steps = new OverflowSteps(vault.name, () => new Map([[peerId, full]]))
@@ -120,7 +155,7 @@ export async function canRelieve(view: View, vault: VaultRecord, peerId: string)
   return hasUndated(vault, await coldPolicies(view, vault, {}))
 }
 
-/** The contents that no member has. Reads the records of all contents. */
+/** Yields the files that are not cold and that no member has. This scans all content records. */
 export async function* lostContents(
   member: TurnComponents,
   view: View,
@@ -135,6 +170,10 @@ export async function* lostContents(
   }
 }
 
+/**
+ * Returns a function that checks whether a file is lost from the cluster, because it has no copy on
+ * any current member or its last holders reported it as lost.
+ */
 export async function lostTest(
   member: TurnComponents,
   view: View,
@@ -149,8 +188,9 @@ export async function lostTest(
 }
 
 /**
- * The cold contents that no longer belong in their vault. Any vault stands in for one that fails. Also the segments with
- * a fault, because their files may not need what is missing.
+ * Yields the cold files that no longer belong in their vault, both for this vault and for any
+ * unhealthy vault that it can stand in for. It also yields cold segments with a fault, because
+ * their files may not need the missing data.
  */
 async function* unwantedCold(
   view: View,
@@ -169,18 +209,22 @@ async function* unwantedCold(
   }
 }
 
-/** The groups of contents that will become cold in this vault, `afterMs` after their `usedAtMs`. */
+/**
+ * Yields the groups of files that will become cold in this vault, `afterMs` after their `usedAtMs`.
+ */
 export async function* waitingGroups(view: View, vault: VaultRecord, options: AbortOptions) {
   if (vault.settings.isReadOnly) return
   for await (const { sample, contents } of tierGroups(view, options)) {
     const rule = sample.vault === undefined ? coldRuleOf(view, sample) : undefined
-    // A later read may not have been noted.
+    // Add a margin, because a more recent read may not have been recorded.
     if (rule?.vault === vault.name && Number.isFinite(rule.afterMs))
       yield { contents, afterMs: rule.afterMs + NOTED_SHARE * rule.afterMs }
   }
 }
 
-/** Begins the time without reads for those of the contents that have no date, or a wrong one. */
+/**
+ * Sets the last-use time to now for the given files whose recorded time is missing or implausible.
+ */
 export async function date(
   { metadata, clock }: TurnComponents,
   contents: AsyncIterable<Omit<TieredContent, 'sizeBytes'>>,
@@ -206,8 +250,9 @@ function hasUndated({ settings, state }: VaultRecord, policies: readonly string[
 }
 
 /**
- * The index of tiers lacks the contents that were there before their policy got its cold rule, or before the overflow.
- * This reads the next records, and notes how far it has come.
+ * Adds the next batch of older files to the tier index, and records how far the scan has got. The
+ * index is missing files that were stored before their policy got its cold rule, or before the
+ * overflow was set up.
  */
 export async function dateUnlisted(turn: VaultTurn): Promise<void> {
   const { member, vault, options } = turn
@@ -231,11 +276,15 @@ export async function dateUnlisted(turn: VaultTurn): Promise<void> {
   }
   if (isNew || state.datedUntil !== undefined)
     await date(member, waiting(isNew ? undefined : state.datedUntil), options)
-  // The rest of the state stays, because this turn has not looked at the vault yet.
+  // Pass the whole state unchanged, because this turn has not listed the vault yet, so the
+  // repository's counts may be stale.
   await turn.note({ ...state, datedPolicies: policies, datedUntil })
 }
 
-/** Gives contents holders again. After a rebuild that is all of them, except those with a cold policy. */
+/**
+ * Downloads lost files, and files that should no longer be cold, from the vault and stores them in
+ * the cluster again. After a rebuild, that means all files except those with a cold policy.
+ */
 export async function recall(turn: VaultTurn, request: TaskOptions): Promise<void> {
   const { isAsked } = request
   const { member, repository, vault, options } = turn
@@ -246,10 +295,16 @@ export async function recall(turn: VaultTurn, request: TaskOptions): Promise<voi
   const { losses } = repository
   const cold = scratch.table<ReleaseStep>()
   const byPolicies = new Map<string, ScratchTable<TieredContent>>()
-  /** The cold segments that can't come back by themselves, and whether this vault has all of each one. */
+  /**
+   * The cold segments that can only be recalled together with their files, and whether this vault
+   * has all of each segment.
+   */
   const withFiles = new Map<string, { fileId: FileId; isWhole: boolean }>()
   const isLost = await lostTest(member, view)
-  /** After a rebuild, a file with a cold policy is not downloaded, but becomes cold if the vault lists all of it. */
+  /**
+   * After a rebuild, a file with a cold policy is not downloaded. It is marked as cold if the vault
+   * lists all of its blobs.
+   */
   const releaseOf = (fileId: FileId) => {
     const content = contentOf(view, fileId)
     if (content === undefined || content.vault !== undefined) return undefined
@@ -257,7 +312,12 @@ export async function recall(turn: VaultTurn, request: TaskOptions): Promise<voi
     const facts = { fileId, hasHolders: hasHolders(view, fileId), isForRoom: false }
     return planRelease({ ...facts, vaultCopy: 'listed' })
   }
-  /** The vault may have segments of a file that no snapshot has. @returns whether that mends the file */
+  /**
+   * Marks a file's lost segments as cold if the vault has them, which is possible even if the file
+   * is in no snapshot.
+   *
+   * @returns true if that repairs the file
+   */
   const coolSegments = async (fileId: FileId) => {
     const parts = storedAs(view, fileId).filter((part) => !coldVaultOf(view, part) && isLost(part))
     let left = parts.length
@@ -296,7 +356,7 @@ export async function recall(turn: VaultTurn, request: TaskOptions): Promise<voi
     if (!vault.settings.isReadOnly) await turn.checkNothingNewer()
     await release(turn, { steps: cold, losses })
   }
-  // Lost files sort first, because the room may not suffice for the cold ones.
+  // Lost files sort first, because there may not be enough free space for the cold ones too.
   for (const key of [...byPolicies.keys()].sort()) {
     async function* weighted() {
       for await (const file of byPolicies.get(key)!.values())
@@ -305,7 +365,7 @@ export async function recall(turn: VaultTurn, request: TaskOptions): Promise<voi
     for await (const run of runs(weighted(), RECALLED_BYTES)) {
       const files = run.map(({ file }) => file)
       const kept = (fileId: FileId) => keptSegments(view, fileId, isLost)
-      // The write may wait for the room that a cooling makes.
+      // Let other tasks run, because the write may be waiting for the space that offloading frees.
       await turn.passDuring(fetchTogether(turn, files, failed, kept))
       await turn.pass({ needsObjects: false })
     }
@@ -314,7 +374,10 @@ export async function recall(turn: VaultTurn, request: TaskOptions): Promise<voi
   await failed.report(request)
 }
 
-/** Why a content can't be read from the vault, as far as its packs list. */
+/**
+ * Returns the reason why a file can't be restored from the vault, or undefined if the pack tables
+ * list all of its blobs.
+ */
 function lackOf(turn: VaultTurn, fileId: FileId): Promise<string | undefined> {
   return isListed(turn, fileId).then(
     (isWhole) => (isWhole ? undefined : "the vault doesn't have all of it"),
@@ -322,7 +385,10 @@ function lackOf(turn: VaultTurn, fileId: FileId): Promise<string | undefined> {
   )
 }
 
-/** The segments that a partly cold file keeps when it is written anew, so that they are not downloaded. */
+/**
+ * Returns the segments that a partly cold file keeps when it is rewritten, which therefore don't
+ * have to be downloaded.
+ */
 function keptSegments(view: View, fileId: FileId, isLost: (fileId: FileId) => boolean): FileId[] {
   if (coldParts(view, fileId).length === 0) return []
   const [_index, ...segments] = storedAs(view, fileId)
@@ -334,8 +400,9 @@ function keptSegments(view: View, fileId: FileId, isLost: (fileId: FileId) => bo
 }
 
 /**
- * Writes files anew without cold segments that can't come back by themselves: an earlier version that is larger than an
- * extent, or a segment of which this vault has only the chunks. Reads the lists of all segmented files.
+ * Rewrites the files that depend on cold segments that can't be recalled on their own. Such a
+ * segment is either an earlier version that is larger than an extent, or one of which this vault
+ * has only the chunks. This reads the segment lists of all segmented files.
  */
 async function recallWithFiles(
   turn: VaultTurn,
@@ -344,7 +411,10 @@ async function recallWithFiles(
 ): Promise<void> {
   const view = await turn.view()
   const isLost = await lostTest(turn.member, view)
-  /** For each segment, the last file that has got its bytes. The next version shares them. */
+  /**
+   * For each segment, the last file that was rewritten with its data. The next version of that file
+   * shares the data.
+   */
   const heirs = new Map<string, FileId>()
   const fetch = async (fileId: FileId, keys: readonly string[]) => {
     const content = contentOf(view, fileId)
@@ -372,14 +442,20 @@ async function recallWithFiles(
   }
 }
 
-/** Whether it is worth reading the records of all contents for {@link lostContents}. */
+/**
+ * Checks whether any files may be lost, so that the full scan in {@link lostContents} is
+ * worthwhile.
+ */
 export function mayHaveLost({ hasUnreadable, reportedLost }: TurnComponents): boolean {
   return hasUnreadable() || reportedLost().length > 0
 }
 
 /**
- * @param sourcesOf the contents that a file shares
- * @throws if the cluster is full or the vault is away, which would stop the other files too
+ * Recalls several files in a single write. A problem with one file is added to `failed`.
+ *
+ * @param sourcesOf returns the existing files and segments whose data a file can reuse
+ * @throws if the cluster is full or the vault is unreachable, which would affect the other files
+ *   too
  */
 async function fetchTogether(
   turn: VaultTurn,
@@ -388,7 +464,7 @@ async function fetchTogether(
   sourcesOf: (fileId: FileId) => FileId[],
 ): Promise<void> {
   const [{ fileId, content }] = files as [TieredContent]
-  // It may run while the task pauses, so it has no turn.
+  // Don't use `turn.view()`, because this may run while the task is paused and has no turn.
   const view = await turn.member.metadata.read(turn.options)
   const wanted = copiesOfContent(view, cidOfBytes(fileId), content, 1)
   const init = { wanted, caller: undefined, loadFirst: recallLoader(turn, files) }
@@ -421,7 +497,7 @@ async function fetchTogether(
   throw new DiskFullError(message, { hint, cause: stop })
 }
 
-/** The message of an error that concerns one file. @throws all other errors */
+/** Returns the message of an error that affects only one file, and rethrows any other error. */
 async function problemOf({ repository, options }: VaultTurn, error: unknown): Promise<string> {
   const { code, message } = toDpsError(error)
   if (isRefusal(error)) await repository.checkInPlace(options)
@@ -429,7 +505,10 @@ async function problemOf({ repository, options }: VaultTurn, error: unknown): Pr
   return message
 }
 
-/** Counts the contents that a task has left undone, and finds paths for the first ones. */
+/**
+ * Counts the files that a task could not process, and keeps the details of the first ones for its
+ * report.
+ */
 export class UndoneContents {
   readonly #turn: VaultTurn
   readonly #first: { cid: CID; reason: string }[] = []
@@ -439,12 +518,16 @@ export class UndoneContents {
     this.#turn = turn
   }
 
+  /** Records that a file could not be processed, and why. */
   add(fileId: FileId, reason: string): void {
     if (this.#first.length < LISTED_MAX) this.#first.push({ cid: cidOfBytes(fileId), reason })
     else this.#others++
   }
 
-  /** Only a person reads the paths, and finding them reads all names. */
+  /**
+   * Adds the recorded files to the task's report. Their paths are looked up only if the user
+   * started the task, because that scans the whole namespace.
+   */
   async report({ isAsked }: TaskOptions): Promise<void> {
     const { report, options } = this.#turn
     const cids = this.#first.map(({ cid }) => cid)

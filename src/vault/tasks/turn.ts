@@ -1,7 +1,20 @@
 /**
- * One task of a vault's writer. A turn begins with a command that fences all earlier ones: a writer that was cut off
- * can still upload, but it can't report a snapshot, retire an object, or make a file cold. A long task has several
- * turns: at {@link VaultTurn.pass} it pauses for others, and then goes on where it was.
+ * The context in which one task of a vault's writer runs. It gives the task access to the
+ * repository and the replicated state, and enforces the rules that make this safe.
+ *
+ * A task works in turns, and each turn starts with a command that fences all earlier ones. Every
+ * state change carries the turn's fencing token. A writer that was cut off can therefore still
+ * upload objects, but it can't record a snapshot, retire an object, or make a file cold. Other
+ * clusters don't share this state, so they are detected through the store instead: a take-over adds
+ * a key, and an unknown key stops this cluster from writing.
+ *
+ * A long task has several turns. At {@link VaultTurn.pass} it flushes its uploads, pauses for other
+ * tasks, and then resumes where it was, with a new token. The vault may have changed during the
+ * pause, which the task can detect through `pauses` and `hasNewLosses`.
+ *
+ * State changes are serialized, because each command replaces the vault's whole state. Uploads go
+ * through {@link VaultTurn.packer}, which applies the bandwidth limit and Object Lock, and rotates
+ * the encryption key after a node has left the cluster.
  */
 
 import {
@@ -45,78 +58,104 @@ import type { ScratchTable } from '../repository/scratch.js'
 import type { ObjectPutOptions } from '../stores/store.js'
 import { emptyReport, type VaultTask } from './report.js'
 
-/** The parts of a member that tasks use. */
+/** The components of a member that vault tasks use. */
 export interface TurnComponents {
   metadata: StateClient
   history: Pick<History, 'openStates' | 'seal'>
   memberKeys: Pick<MemberKeys, 'find' | 'createSecret'>
   store: Pick<ChunkStore, 'get' | 'has'>
   writes: Pick<Writes, 'begin' | 'loader' | 'nodes'>
-  /** Whether this node is connected to another one. */
+  /** Checks whether this node is connected to the given peer. */
   isConnected(peerId: string): boolean
-  /** Whether some contents can't be read from their holders. */
+  /** Checks whether any files can't be read from the nodes that should store them. */
   hasUnreadable(): boolean
-  /** The contents that their last holders have reported as lost. */
+  /** Returns the files and segments that their last holders have reported as lost. */
   reportedLost(): readonly FileId[]
-  /** The nodes that have too many bytes, by peer id. Empty while that is not known. */
+  /**
+   * Returns the nodes that are running out of space, keyed by peer id. It is empty while that is
+   * unknown.
+   */
   pressure(): ReadonlyMap<string, NodePressure>
-  /** Whether a folder is on a disk that also has this node's own data. */
+  /** Checks whether a folder is on the same disk as any of this node's own data. */
   isOnOwnDisk(folder: string): Promise<boolean>
   /** Adds a record to this node's audit log. */
   audit(record: { task: VaultTask; subject: string; code: 'OK' | ErrorCode }): void
-  /** The cluster's time. */
+  /** The cluster-wide clock. */
   clock: Clock
   peerId: string
   log: Log
 }
 
-/** How the writer lets a task share the vault with its other tasks. */
+/** The callbacks through which a task takes turns with the writer's other tasks. */
 export interface TurnSharing {
   mayPause: boolean
-  /** See `Turns.isUp` and `Contender.needsObjects`. */
+  /**
+   * Checks whether the task should pause or end so that another task can run. See `Turns.isUp` and
+   * `Contender.needsObjects`.
+   */
   isUp(how: 'pause' | 'end', needsObjects: boolean): boolean
-  /** Resolves with the vault in the task's next turn. */
+  /** Gives up the turn, and resolves with the vault's record once the task has its next turn. */
   pause(): Promise<VaultRecord>
-  /** Whether another task has paused for this one. */
+  /** Checks whether another task has started and is currently paused. */
   isShared(): boolean
 }
 
 /** Maximum number of files in one command. */
 export const CONTENTS_AT_ONCE = 256
 const PASS_EVERY_MS = 500
-/** Limits the record of the vault. Further damaged packs are found again by the next check. */
+/**
+ * Maximum number of corrupt packs that the vault's record lists. The next check finds any others
+ * again.
+ */
 const DAMAGED_PACKS_MAX = 200
 
+/**
+ * The state of one running vault task: its fencing token, its report, its packers, and its access
+ * to the repository.
+ */
 export class VaultTurn {
   readonly member: TurnComponents
   readonly repository: Repository
   readonly options: { signal: AbortSignal }
   readonly report = emptyReport()
-  /** Bytes of files that the task has handled. */
+  /** The number of bytes of file data that the task has processed so far. */
   doneBytes = 0
-  /** Whether the vault was found in its place. */
+  /** True once the task has successfully listed the vault at its location. */
   hasAnswered = false
-  /** How often the task has paused, and by how much the vault has grown meanwhile. */
+  /**
+   * The number of times that the task has paused. `grownBytes` is how much the vault grew during
+   * those pauses.
+   */
   pauses = 0
   grownBytes = 0
-  /** The objects that this task has retired. It has just read what replaces them. */
+  /**
+   * The objects that this task has retired. Their replacements have just been read, and don't have
+   * to be verified again.
+   */
   readonly retired = new Set<string>()
-  /** The number of steps that the executor has taken, by a text such as "retired packs (unused)". */
+  /**
+   * The number of steps that the executor has performed, keyed by a description such as "retired
+   * packs (unused)".
+   */
   readonly carriedOut = new Map<string, number>()
   #vault: VaultRecord
   readonly #sharing: TurnSharing
-  /** The tables that were made in its earlier turns. */
+  /** The scratch tables that the task created in its earlier turns. */
   readonly #tables: Pick<ScratchTable<unknown>, 'drop'>[] = []
   readonly #limit: BandwidthLimit
   #packer: Packer | undefined
   #sidePacker: Packer | undefined
   readonly #notes = new SerialQueue()
   #isPaused = false
-  /** The cluster's catalog, if {@link look} could not read it. */
+  /** The name of the cluster's catalog, if {@link look} could not read it. */
   #unreadCatalog: string | undefined
   #knownLosses = 0
 
-  /** @param vault with the turn that this node has claimed */
+  /**
+   * Creates the context for a task.
+   *
+   * @param vault the vault's record, with the fencing token that this node has claimed
+   */
   constructor(
     member: TurnComponents,
     vault: VaultRecord,
@@ -132,44 +171,54 @@ export class VaultTurn {
     this.#limit = new BandwidthLimit(vault.settings.limitBytesPerSecond)
   }
 
+  /**
+   * The vault's record as of the current turn, including the changes that this task has recorded.
+   */
   get vault(): VaultRecord {
     return this.#vault
   }
 
-  /** For a task that keeps its progress in the state: whether it should end now, because others wait. */
+  /**
+   * True if the task should end now because other tasks are waiting. This is for tasks that save
+   * their progress in the replicated state instead of pausing.
+   */
   get isUp(): boolean {
     return this.#sharing.isUp('end', true)
   }
 
-  /** Whether another task has paused for this one. It may rely on any pack. */
+  /** True if another task is currently paused. That task may be relying on any pack. */
   get isShared(): boolean {
     return this.#sharing.isShared()
   }
 
-  /** Whether this task, another one or a reader has noticed a loss since {@link look}. */
+  /** True if any task or reader has detected a loss since the last {@link look}. */
   get hasNewLosses(): boolean {
     return this.repository.losses > this.#knownLosses
   }
 
-  /** Whether the store lacks the cluster's catalog, as every older copy does. */
+  /**
+   * True if the store is missing the cluster's current catalog, which is the case for every older
+   * copy of the vault.
+   */
   get lacksCatalog(): boolean {
     const { catalog } = this.#vault.state
     return catalog !== '' && !this.repository.isListed(catalog)
   }
 
   /**
-   * Pauses if it is time to let other tasks work. Calls must not overlap, and no command of this task may be on its way.
-   * Afterwards {@link vault} has another token, and maybe another state.
+   * Pauses the task if it is time to let other tasks run. After a pause, {@link vault} has a new
+   * fencing token and possibly a different state. Calls must not overlap, and none of this task's
+   * commands may be in flight.
    *
-   * @param options.needsObjects false if a prune may delete objects meanwhile
-   * @param options.beforePause runs only if the task does pause, while it still has the turn
-   * @throws ABORTED if the settings or the writer have changed, and the errors of the packer
+   * @param options.needsObjects false if a prune may delete objects during the pause
+   * @param options.beforePause called only if the task actually pauses, while it still has the turn
+   * @throws ABORTED if the settings or the writer have changed, and any error from the packer
    */
   async pass({ needsObjects = true, beforePause = async () => {} } = {}): Promise<void> {
     const { repository } = this
     if (!this.#sharing.mayPause || !this.#sharing.isUp('pause', needsObjects)) return
     await beforePause()
-    // Otherwise the next task would upload these blobs again.
+    // Flush first, or the next task would upload the same blobs again.
     await this.#packer?.flush()
     this.#tables.push(...repository.index.scratch.takeNewTables())
     const { storedBytes } = repository
@@ -181,7 +230,10 @@ export class VaultTurn {
     this.grownBytes += repository.storedBytes - storedBytes
   }
 
-  /** Lets other tasks pass while `work` goes on, which may wait for them. It must only read the vault. */
+  /**
+   * Waits for `work`, and periodically lets other tasks run, because `work` may depend on them.
+   * `work` must not write to the vault.
+   */
   async passDuring(work: Promise<void>): Promise<void> {
     const ended = new AbortController()
     const settled = work.catch(() => {}).then(() => ended.abort())
@@ -199,7 +251,11 @@ export class VaultTurn {
     return work
   }
 
-  /** A linearizable read. @throws ABORTED if the turn is over */
+  /**
+   * Returns a linearizable view of the replicated state.
+   *
+   * @throws ABORTED if the task's fencing token is stale
+   */
   async view(): Promise<View> {
     const view = await this.member.metadata.read(this.options)
     vaultInTurn(view, this.#vault)
@@ -207,11 +263,13 @@ export class VaultTurn {
   }
 
   /**
-   * Finds out what the store has now.
+   * Refreshes the listings of the vault's catalogs, snapshots, keys and packs.
    *
-   * @param options.onlyReads goes on with a part of it, and also after a take-over
-   * @param options.isBrief lists only a few packs of a large vault, if nothing suggests that the index is out of date
-   * @throws the errors of {@link checkOwner}
+   * @param options.onlyReads continues even if the listings are incomplete or another cluster has
+   *   taken over
+   * @param options.isBrief lists only a few packs of a large vault, unless there is a sign that the
+   *   index is stale
+   * @throws the same errors as {@link checkOwner}
    */
   async look({ isFull = false, onlyReads = false, isBrief = false } = {}): Promise<void> {
     const { repository, options } = this
@@ -231,14 +289,17 @@ export class VaultTurn {
       ...options,
       isFull,
       isBrief: isBrief && isKnown,
-      // Otherwise the other tasks need this listing too.
+      // Pause only if the index is current. Otherwise the other tasks need this listing too.
       ...(isKnown && !isBrief && { pass: () => this.pass() }),
     })
     this.#knownLosses = repository.losses
     if (!onlyReads) repository.checkListed()
   }
 
-  /** False after an interrupted task, the work of another writer or cluster, a set-back, or a loss. */
+  /**
+   * Checks whether the local index matches the vault's recorded state. It doesn't after an
+   * interrupted task, a write by another writer or cluster, a rollback, or a loss.
+   */
   #isAsNoted(): boolean {
     const { index, storedBytes } = this.repository
     const { state } = this.#vault
@@ -250,7 +311,7 @@ export class VaultTurn {
     )
   }
 
-  /** Whether another cluster or the store itself may have changed the vault. */
+  /** Checks whether another cluster, or the store itself, may have changed the vault. */
   #mayHaveChanged(): boolean {
     const { settings, state } = this.#vault
     return (
@@ -261,7 +322,12 @@ export class VaultTurn {
     )
   }
 
-  /** A store may refuse only some objects, so only the refused one tells that it is back. @throws READ_REFUSED */
+  /**
+   * Checks that the store is no longer withholding anything. It reads the last refused object
+   * again, because a store may refuse only some objects.
+   *
+   * @throws READ_REFUSED if an object or a listing is still refused
+   */
   async checkNothingRefused(): Promise<void> {
     const { repository, options } = this
     const { refused } = repository
@@ -271,9 +337,11 @@ export class VaultTurn {
   }
 
   /**
-   * For a task that writes or deletes without reading the snapshots. Reads them only if they aren't those that the cluster has noted.
+   * Checks that no snapshot was written by a newer version. It is for tasks that write or delete
+   * without reading the snapshots, and reads them only if they differ from those that the cluster
+   * has recorded.
    *
-   * @throws FAILED_PRECONDITION if a newer program has made one
+   * @throws FAILED_PRECONDITION if a newer version has written a snapshot
    */
   async checkNothingNewer(): Promise<void> {
     const { repository, options } = this
@@ -284,10 +352,12 @@ export class VaultTurn {
   }
 
   /**
-   * Each cluster that takes a vault over adds a key. So an unknown key means that this cluster must stop writing.
+   * Checks that this cluster still owns the vault. Every take-over adds a key, so an unknown key
+   * means that this cluster must stop writing.
    *
-   * @throws FAILED_PRECONDITION if another cluster has the vault, UNAVAILABLE if a listing may be incomplete, or if the
-   * store was set back during the task
+   * @throws FAILED_PRECONDITION if another cluster has taken over the vault
+   * @throws UNAVAILABLE if a listing may be incomplete, or if the store was rolled back during the
+   *   task
    */
   async checkOwner(): Promise<void> {
     await this.repository.list('keys', this.options)
@@ -300,7 +370,7 @@ export class VaultTurn {
     const { repository, options } = this
     const { catalog } = this.#vault.state
     if (catalog === this.#unreadCatalog || !(await repository.hasLost(catalog, options))) return
-    // Another step of a cooling has replaced it meanwhile.
+    // Another offloading step has replaced the catalog in the meantime.
     if (catalog !== this.#vault.state.catalog) return
     repository.catalogs.delete(catalog)
     const { name, settings } = this.#vault
@@ -324,9 +394,10 @@ export class VaultTurn {
   }
 
   /**
-   * Records changes in the replicated state. After a failure, the task must end.
+   * Commits changes to the vault's record in the replicated state. If this fails, the task must
+   * end.
    *
-   * @param replacedCatalogs earlier catalogs of this cluster, which the same command retires
+   * @param replacedCatalogs this cluster's earlier catalogs, which the same command retires
    */
   note(changes: Partial<VaultState>, replacedCatalogs: string[] = []): Promise<void> {
     for (const name of replacedCatalogs) {
@@ -337,10 +408,11 @@ export class VaultTurn {
   }
 
   /**
-   * Like {@link note}, and changes the queue of retired objects in the same command. Only the executor may call it.
+   * Commits changes like {@link note}, and updates the queue of retired objects in the same
+   * command. Only the executor may call this.
    *
-   * @param queue.retired becomes the newest batch
-   * @param queue.isDeleted removes the oldest batch
+   * @param queue.retired the objects to append to the queue as a new batch
+   * @param queue.isDeleted if true, the oldest batch is removed from the queue
    */
   changeQueue(
     changes: Partial<VaultState>,
@@ -349,7 +421,10 @@ export class VaultTurn {
     return this.#notes.run(() => this.#note(changes, retired, isDeleted))
   }
 
-  /** Records only the failures, and only if they change. It may be called at any time, and does nothing in a pause. */
+  /**
+   * Updates the vault's recorded failures if they have changed, and leaves the rest of its state
+   * alone. It is safe to call at any time, and does nothing while the task is paused.
+   */
   noteFailures(change: (before: VaultState['failures']) => VaultState['failures']): Promise<void> {
     return this.#notes.run(async () => {
       const { state } = this.#vault
@@ -373,7 +448,8 @@ export class VaultTurn {
     if (retired.length === 0) return this.#record(state, retired, isDeleted)
     await this.repository.hide(retired, async () => {
       await this.#record(state, retired, isDeleted)
-      // The repository follows this node's state, which must not lag behind.
+      // The repository reads the queue from this node's replica, so wait until that has applied the
+      // command.
       await this.view()
     })
   }
@@ -387,14 +463,18 @@ export class VaultTurn {
     this.#vault = { ...this.#vault, state }
   }
 
-  /** The only way to write. It makes a new key if a node has left, and uploads the keys that the store lacks. */
+  /**
+   * Returns the task's packer, through which all of its uploads must go. The first call creates a
+   * new encryption key if a node has left the cluster, and uploads any keys that are missing from
+   * the store.
+   */
   async packer(): Promise<Packer> {
     if (this.#packer !== undefined) return this.#packer
     const { member, repository, options } = this
     const { settings, state } = this.#vault
     const view = await this.view()
     const { id, membership } = state.keys.at(-1)!
-    // The only member that has the key may be away.
+    // The only member that has the key may be offline.
     const known = await member.memberKeys.find(id, options).catch(() => undefined)
     if (known === undefined || membership !== (await membershipOf(view))) {
       await this.note({ keys: [...state.keys, await newKey(member.memberKeys, view, settings)] })
@@ -410,7 +490,9 @@ export class VaultTurn {
     return this.#packer
   }
 
-  /** A second packer, for files whose uploads go on while {@link packer} writes a catalog. */
+  /**
+   * Returns a second packer, whose file uploads can continue while {@link packer} writes a catalog.
+   */
   async sidePacker(): Promise<Packer> {
     this.#sidePacker ??= (await this.packer()).urgentTwin()
     return this.#sidePacker
@@ -426,7 +508,11 @@ export class VaultTurn {
     }
   }
 
-  /** Waits for uploads that still run, and completes the report. @param options.isLast false if another task goes on */
+  /**
+   * Waits for any remaining uploads, completes the report, and deletes the task's temporary data.
+   *
+   * @param options.isLast false if another task is still active, whose temporary data must be kept
+   */
   async end({ isLast }: { isLast: boolean }): Promise<void> {
     await this.#packer?.settled()
     await this.#sidePacker?.settled()
@@ -441,10 +527,13 @@ export class VaultTurn {
   }
 }
 
-/** Says if the store lacks snapshots that the cluster has made. Only a member can know this. */
+/**
+ * Returns a message if the store is missing snapshots that this cluster created, and undefined
+ * otherwise. Only a member of the cluster can detect this.
+ */
 export function rollbackOf({ repository, vault }: VaultTurn): string | undefined {
   const { newest, snapshots } = vault.state
-  // Another cluster may be pruning it.
+  // Another cluster may be pruning a read-only vault.
   if (vault.settings.isReadOnly) return undefined
   const listed = repository.names('snapshots')
   if (newest !== undefined && !listed.includes(newest.name)) {
@@ -455,6 +544,10 @@ export function rollbackOf({ repository, vault }: VaultTurn): string | undefined
     : undefined
 }
 
+/**
+ * Generates a new encryption key for a vault, and wraps it so that the vault's 24 words can decrypt
+ * it.
+ */
 export async function newKey(
   memberKeys: Pick<MemberKeys, 'createSecret'>,
   view: View,
@@ -465,7 +558,10 @@ export async function newKey(
   return { id: key.id, wrapped: wireBytes(await wrapKey(key, recipient)), membership }
 }
 
-/** The cluster and the number of nodes that have left it. Joins don't change it. */
+/**
+ * Returns a string that changes whenever a node leaves the cluster, but not when one joins. It
+ * consists of the cluster id and the number of nodes that have left.
+ */
 async function membershipOf(view: View): Promise<string> {
   const members = (await listNodes(view)).filter(({ state }) => state !== 'removed')
   const { clusterId = '', nextIncarnation = 1 } = readCluster(view) ?? {}

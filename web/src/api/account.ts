@@ -1,15 +1,20 @@
-/** The API calls about the password, passkeys, logins and tokens of the person who has logged in. */
+/** API calls that manage the logged-in user's password, passkeys, sessions and tokens. */
 import type { Answer, Question } from './messages'
 import { call } from './rpc'
 
 export type AccountFacts = Answer<'AccessService/ShowAccount'>
 export type Token = Answer<'AccessService/ListTokens'>['tokens'][number]
 
+/** Fetches the logged-in user's passkeys and sessions, and whether the user has a password. */
 export function showAccount(options: { signal: AbortSignal }): Promise<AccountFacts> {
   return call('AccessService/ShowAccount', {}, options)
 }
 
-/** The tokens and links of one person. @param user empty for the owner of the node */
+/**
+ * Lists a user's tokens and guest links, newest first.
+ *
+ * @param user the user's name, or an empty string for the node's owner
+ */
 export async function listTokensOf(
   user: string,
   options: { signal?: AbortSignal },
@@ -18,13 +23,22 @@ export async function listTokensOf(
   return tokens.filter((token) => token.user === user).sort((a, b) => b.createdAtMs - a.createdAtMs)
 }
 
-/** @throws ApiError `permission_denied` if the old password is wrong */
+/**
+ * Changes the logged-in user's password, which also removes their passkeys and logs out their other
+ * sessions.
+ *
+ * @throws ApiError `permission_denied` if the old password is wrong
+ */
 export function changePassword(change: Question<'AccessService/ChangePassword'>) {
   return call('AccessService/ChangePassword', change)
 }
 
+/** Logs out one of the current user's sessions. */
 export const endLogin = (id: string) => call('AccessService/EndLogin', { id })
+/** Removes one of the current user's passkeys. */
 export const removePasskey = (id: Uint8Array) => call('AccessService/RemovePasskey', { id })
+/** Revokes a token. Guest links and devices are revoked the same way. */
 export const removeToken = (id: string) => call('AccessService/RemoveToken', { id })
+/** Revokes all of a user's tokens and guest links. */
 export const endTokensOf = (name: string) =>
   call('AccessService/SetUser', { name, endTokens: true })

@@ -1,43 +1,49 @@
-/** The API calls for files, folders, and the state of the node. */
+/** API calls for files, folders and the node's status. */
 import type { Answer } from './messages'
 import { call, stream } from './rpc'
 
 export interface Entry {
-  /** Begins with '/'. Unique, so it is also the key in lists. */
+  /** Absolute path, starting with '/'. It is unique, so lists also use it as their key. */
   path: string
   name: string
   kind: 'file' | 'directory' | 'symlink'
-  /** For a folder, the size of all files below it. */
+  /** Size in bytes. For a folder, this is the total size of all files below it. */
   sizeBytes: number
-  /** True if the node stopped adding up, so that the folder is larger than `sizeBytes`. */
+  /** True if the node stopped counting early, so the folder is larger than `sizeBytes`. */
   sizeIsPartial: boolean
-  /** Milliseconds since the epoch. */
+  /** Modification time, in milliseconds since the epoch. */
   changedAt: number
-  /** When a photo was taken, by the camera's clock. Only the grid of days has it. */
+  /**
+   * Time at which a photo was taken, according to the camera's clock. Set only when the grid is
+   * grouped by day.
+   */
   takenAt?: number
-  /** The address of the file for a guest, who doesn't know its path in the drive. */
+  /** URL of the file for guests, who don't know its path in the drive. */
   guestUrl?: string
-  /** Changes with each change of the entry, or below a folder. */
+  /** Version number, which changes whenever the entry, or anything below a folder, changes. */
   version: number
   cid: string
   /** Number of entries in a folder. */
   entries: number
-  /** Height of the block that shows the entry like this. Missing for the current state. */
+  /** Height of the history block that this entry was read from. Undefined for the current state. */
   at?: number
-  /** The number of an earlier version of the file. Missing for the current one. */
+  /** Number that identifies an earlier version of the file. Undefined for the current version. */
   past?: number
-  /** With `at`: the path that the entry has today. Empty if it was removed. */
+  /**
+   * Current path of an entry that was read from history (see `at`). Empty if it has since been
+   * deleted.
+   */
   currentPath?: string
-  /** Where a file is. Only listings of folders have it. */
+  /** Where the file is stored. Set only in folder listings. */
   placement?: Placement
 }
 
 export interface Placement {
-  /** Peer ids of the nodes that have the content. */
+  /** Peer ids of the nodes that store the file. */
   readonly holders: readonly string[]
-  /** Peer ids of the nodes that are still fetching it. */
+  /** Peer ids of the nodes that are still fetching their copy. */
   readonly pendingHolders: readonly string[]
-  /** Set for a cold file: the name of the vault that has it. */
+  /** Name of the vault that stores the file, if the file is in cold storage. */
   readonly vault?: string | undefined
 }
 
@@ -52,11 +58,14 @@ function entryOf(wire: WireEntry): Entry {
 
 interface Options {
   signal?: AbortSignal
-  /** Fails instead of reading a node without a quorum. */
+  /** If true, the call fails instead of returning stale data from a node that has no quorum. */
   isCurrent?: boolean
 }
 
-/** Yields the entries of a folder in several parts, in byte order of their names. In `/`, buckets have paths like `s3://photos`. */
+/**
+ * Yields a folder's entries page by page, sorted by name in byte order. The listing of `/` also
+ * includes S3 buckets, with paths like `s3://photos`.
+ */
 export async function* listFolder(path: string): AsyncGenerator<Entry[]> {
   const message = { path, folderSizes: true, copies: true, buckets: true }
   const pages = stream('NamespaceService/ListPath', message)
@@ -68,7 +77,7 @@ export async function* listFolder(path: string): AsyncGenerator<Entry[]> {
   }
 }
 
-/** Lists a folder as it was in a block. */
+/** Lists a folder as it was in the history block at height `at`. */
 export async function listFolderAt(path: string, at: number, options: Options): Promise<Entry[]> {
   const found: Entry[] = []
   const message = { path, at }
@@ -81,7 +90,7 @@ export async function listFolderAt(path: string, at: number, options: Options): 
   return found
 }
 
-/** The files that changed last, the newest first. */
+/** Returns the 100 most recently changed files, newest first. */
 export async function newestFiles(signal: AbortSignal): Promise<Entry[]> {
   const found: Entry[] = []
   const message = { path: '/', newest: true, limit: 100 }
@@ -89,13 +98,15 @@ export async function newestFiles(signal: AbortSignal): Promise<Entry[]> {
     signal,
   })
   for await (const { entries } of pages) {
-    // A file that was uploaded today may be years old. Here, the upload counts.
+    // Use the ctime, because a file that was uploaded today may have an mtime from years ago.
     found.push(...entries.map((entry) => entryOf({ ...entry, mtimeNs: entry.ctimeNs })))
   }
   return found
 }
 
-/** Entries below a folder, at any depth, whose paths match the words or glob patterns of the text. */
+/**
+ * Searches a folder recursively for entries whose paths match the words or glob patterns in `text`.
+ */
 export async function searchPaths(path: string, text: string, options: Options): Promise<Entry[]> {
   const found: Entry[] = []
   const pages = stream('NamespaceService/SearchPaths', { path, text }, options)
@@ -103,7 +114,7 @@ export async function searchPaths(path: string, text: string, options: Options):
   return found
 }
 
-/** The entries to which this person has given a star. */
+/** Lists the entries that the current user has starred. */
 export async function listStars(options: Options): Promise<Entry[]> {
   const found: Entry[] = []
   const pages = stream('NamespaceService/ListStars', {}, options)
@@ -111,25 +122,30 @@ export async function listStars(options: Options): Promise<Entry[]> {
   return found
 }
 
+/** Stars or unstars the given paths for the current user, atomically. */
 export async function setStars(paths: string[], isStarred: boolean): Promise<void> {
   await call('NamespaceService/SetStars', { paths, remove: !isStarred })
 }
 
-/** Who has made a change. Both may be empty. */
+/** Identifies who made a change. Either field may be empty. */
 export interface Author {
-  /** The person, device, token, key or link. */
+  /** The user, device, token, key or link that made the change. */
   actor: string
-  /** Peer id of the node. */
+  /** Peer id of the node through which the change was made. */
   node: string
 }
 
 export interface Details extends Placement {
   entry: Entry
   putBy: Author
-  /** Number of nodes that may fail before the file can't be read. -1: it can't be read now. Missing for folders. */
+  /**
+   * Number of node failures that the file can tolerate, or -1 if it is currently unreadable.
+   * Undefined for folders.
+   */
   failuresTolerated?: number
 }
 
+/** Fetches an entry's metadata, who last wrote it, and where its copies are stored. */
 export async function statPath(path: string, options?: Options): Promise<Details> {
   const answer = await call('NamespaceService/StatPath', { path }, options)
   const { entry, holders, pendingHolders, failuresTolerated, vault } = answer
@@ -137,34 +153,46 @@ export async function statPath(path: string, options?: Options): Promise<Details
   return { entry: entryOf(entry!), putBy, holders, pendingHolders, failuresTolerated, vault }
 }
 
+/** Creates a folder. With `parents`, also creates any missing parent folders. */
 export async function makeFolder(path: string, { parents = false } = {}): Promise<void> {
   await call('NamespaceService/Mkdir', { path, parents })
 }
 
-/** The result of a change. */
+/** The result of a move, copy or restore. */
 export interface Changed {
   path: string
-  /** The version of the changed entry. It is also the number by which the change can be undone. */
+  /** New version of the entry. It doubles as the change number for undoing the operation. */
   version: number
 }
 
-/** @throws ApiError `already_exists` when there is an entry at `to`, `aborted` if the source has another version */
+/**
+ * Moves or renames an entry, without overwriting the destination.
+ *
+ * @param version if set, the version that the source is expected to have
+ * @throws ApiError `already_exists` if there is an entry at `to`, or `aborted` if the source has a
+ *   different version
+ */
 export function movePath(from: string, to: string, version?: number): Promise<Changed> {
   const expected = version === undefined ? {} : { versionFrom: version }
   return call('NamespaceService/Move', { from, to, exactly: true, versionTo: 0, ...expected })
 }
 
 /**
- * Gives `kept` the path, and ends the others.
+ * Resolves a sync conflict by moving `kept` to `path` and discarding the other versions.
  *
- * @returns the number by which the change can be undone
- * @throws ApiError `aborted` if one of them has changed since it was read
+ * @returns the change number for undoing the operation
+ * @throws ApiError `aborted` if any of the versions has changed since it was read
  */
 export async function settleConflict(path: string, kept: Entry, others: Entry[]): Promise<number> {
   return (await call('NamespaceService/SettleConflict', { path, kept, others })).change
 }
 
-/** @returns the number by which the change can be undone; undefined if the cluster keeps no removed entries */
+/**
+ * Deletes a file, or a folder with everything in it.
+ *
+ * @returns the change number for undoing the deletion, or undefined if the cluster doesn't retain
+ *   deleted entries
+ */
 export async function removePath(path: string): Promise<number | undefined> {
   const { change, keptUntilMs } = await call('NamespaceService/RemovePath', {
     path,
@@ -174,10 +202,11 @@ export async function removePath(path: string): Promise<number | undefined> {
 }
 
 /**
- * Copies an entry, without copying bytes.
+ * Copies an entry without duplicating its data.
  *
- * @param versionTo the version of the entry that is replaced
- * @throws ApiError `already_exists` if there is an entry at `to`, and `aborted` if it has another version
+ * @param versionTo the expected version of the entry to replace, or 0 if `to` must not exist
+ * @throws ApiError `already_exists` if there is an unexpected entry at `to`, or `aborted` if that
+ *   entry has a different version
  */
 export function copyPath(from: string, to: string, versionTo = 0): Promise<Changed> {
   return call('NamespaceService/Copy', { from, to, exactly: true, versionTo })
@@ -186,12 +215,14 @@ export function copyPath(from: string, to: string, versionTo = 0): Promise<Chang
 export type Changes = Answer<'NamespaceService/FollowChanges'>
 export type Change = Changes['changes'][number]
 
+/** Streams changes to the drive's entries until the signal is aborted. */
 export function followChanges(options: Options): AsyncGenerator<Changes> {
   return stream('NamespaceService/FollowChanges', {}, options)
 }
 
 export type Status = Answer<'NodeService/Status'>
 
+/** Fetches the status of the node that the browser is connected to. */
 export function readStatus(options?: Options): Promise<Status> {
   return call('NodeService/Status', {}, options)
 }
@@ -199,55 +230,63 @@ export function readStatus(options?: Options): Promise<Status> {
 export type Cluster = Answer<'ClusterService/ClusterStatus'>
 export type Member = Cluster['members'][number]
 
+/** Fetches the cluster's status, including its members. */
 export function readCluster(options?: Options): Promise<Cluster> {
   return call('ClusterService/ClusterStatus', {}, options)
 }
 
 export type Invitation = Answer<'ClusterService/Invite'>
 
-/** Creates an invitation with which one machine can join the cluster. It is valid for an hour. */
+/** Creates an invitation that lets one machine join the cluster. It expires after an hour. */
 export function createInvitation(): Promise<Invitation> {
   return call('ClusterService/Invite', {})
 }
 
-/** The invitations with which a machine can still join. */
+/** Lists the cluster invitations that are still valid. */
 export async function listInvitations(options: Options) {
   return (await call('ClusterService/ListInvitations', {}, options)).invitations
 }
 
+/** Revokes a cluster invitation. */
 export async function removeInvitation(id: string): Promise<void> {
   await call('ClusterService/RemoveInvitation', { id })
 }
 
-/** When the file was changed on this machine, in nanoseconds since the epoch. */
+/** Returns a local file's modification time, in nanoseconds since the epoch. */
 export function mtimeNsOf(file: File): bigint {
   return BigInt(file.lastModified) * 1_000_000n
 }
 
-/** Address of a file's bytes. */
+/** Returns the URL for downloading or uploading the file at `path`. */
 export function fileUrl(path: string): string {
   return `/v1/files/${namesOf(path).map(encodeURIComponent).join('/')}`
 }
 
+/** Splits a path into its non-empty components. */
 export function namesOf(path: string): string[] {
   return path.split('/').filter((name) => name !== '')
 }
 
+/** Returns the path of the entry called `name` inside `folder`. */
 export function joinPath(folder: string, name: string): string {
   return folder === '/' ? `/${name}` : `${folder}/${name}`
 }
 
+/** Returns the path of the parent folder. The parent of `/` is `/`. */
 export function parentOf(path: string): string {
   return `/${namesOf(path).slice(0, -1).join('/')}`
 }
 
-/** Address of the bytes of this very version. */
+/** Returns the download URL of an entry, which may be an earlier version or come from history. */
 export function contentUrl({ path, at, past }: Entry): string {
   if (past !== undefined) return `${fileUrl(path)}?past=${past}`
   return `${fileUrl(path)}${at === undefined ? '' : `?at=${at}`}`
 }
 
-/** For previews. The part after `#` makes the browser ask again when the content has changed. */
+/**
+ * Returns the URL for previewing an entry. The CID in the fragment makes the browser refetch the
+ * file when its content changes.
+ */
 export function viewUrl(entry: Entry): string {
   return entry.guestUrl ?? `${contentUrl(entry)}#${entry.cid}`
 }

@@ -1,13 +1,16 @@
-/** The API calls for the history: blocks, each of which has the state of the whole drive at one moment. */
+/**
+ * API calls for the history, a chain of blocks that each record the state of the whole drive at one
+ * point in time.
+ */
 import type { Change } from './drive'
 import type { Answer } from './messages'
 import { call, stream } from './rpc'
 
 export interface Block {
   height: number
-  /** Milliseconds since the epoch. */
+  /** Time at which the block was created, in milliseconds since the epoch. */
   time: number
-  /** Number of nodes that signed it. */
+  /** Number of nodes that signed the block. */
   signers: number
 }
 
@@ -17,7 +20,7 @@ interface Options {
 
 const BLOCKS_MAX = 1000
 
-/** The last blocks, the oldest first. */
+/** Lists the most recent history blocks (up to 1,000), oldest first. */
 export async function listBlocks(options: Options): Promise<Block[]> {
   const found: Block[] = []
   const message = { limit: BLOCKS_MAX }
@@ -30,7 +33,7 @@ export async function listBlocks(options: Options): Promise<Block[]> {
   return found.reverse()
 }
 
-/** What has changed between a block and the newest one. */
+/** Lists the changes between the block at `height` and the newest block. */
 export async function changesSince(height: number, options: Options): Promise<Change[]> {
   const found: Change[] = []
   const message = { before: height }
@@ -39,23 +42,23 @@ export async function changesSince(height: number, options: Options): Promise<Ch
   return found
 }
 
-/** Gives an entry, and everything below it, the state that it had in a block. */
+/** Restores an entry, and everything below it, to its state in the block at `height`. */
 export async function restoreAt(height: number, path: string): Promise<void> {
   await call('HistoryService/RestoreHistory', { height, path })
 }
 
-/** Puts the current state into a new block. */
+/** Records the drive's current state in a new history block. */
 export async function seal(): Promise<void> {
   await call('HistoryService/Seal', {})
 }
 
 export interface HistoryCheck {
   blocks: number
-  /** What is wrong, with the height of the block. */
+  /** The problems found, each with the height of the affected block. */
   damaged: { height: number; what: string }[]
 }
 
-/** Checks the signatures and contents of all blocks. */
+/** Verifies the signatures and contents of all history blocks. */
 export async function verifyHistory(): Promise<HistoryCheck> {
   const damaged: HistoryCheck['damaged'] = []
   let blocks = 0
@@ -66,9 +69,12 @@ export async function verifyHistory(): Promise<HistoryCheck> {
   return { blocks, damaged }
 }
 
-/** Milliseconds for which the last state of each period is kept. */
+/**
+ * How long, in milliseconds, the history keeps the last state of each hour, day, week and month.
+ */
 export type Retention = Answer<'HistoryService/ShowRetention'>
 
+/** Fetches the history's retention policy. */
 export function readRetention(options: Options): Promise<Retention> {
   return call('HistoryService/ShowRetention', {}, options)
 }

@@ -1,6 +1,7 @@
 /**
- * Finds files that the drive has already, so that their bytes need not be sent. The browser must read the whole file
- * for that, so it only does so when the upload would take much longer.
+ * Skips the upload of files whose content is already in the drive. The browser has to read and hash
+ * the whole file to find out, so it checks only when the upload would take much longer than
+ * hashing.
  */
 import { fileIdOf } from '../file-id/file-id'
 import { copyPath, mtimeNsOf } from './drive'
@@ -12,20 +13,20 @@ interface Sending {
 }
 
 interface KnownOptions extends Sending {
-  /** The version of the entry that the file replaces, or 0. */
+  /** Version of the entry that the file replaces, or 0 for a new file. */
   version: number
 }
 
-/** After this time, the speed of the upload is known. */
+/** How long to measure the upload speed before deciding whether hashing is worthwhile. */
 const MEASURE_MS = 2_000
-/** Slow machines read and hash this much in a second. */
+/** Estimated rate at which a slow machine reads and hashes a file. */
 const HASHED_BYTES_PER_S = 50_000_000
 
 /**
- * Sends a file. Meanwhile, if the upload is slow, it looks for a file with the same content in the drive, copies it to
- * `path`, and ends the upload.
+ * Uploads a file by calling `send`. If the upload is slow, concurrently searches the drive for a
+ * file with the same content. If there is one, copies it to `path` and aborts the upload.
  *
- * @returns whether the file was copied
+ * @returns true if the file was copied instead of uploaded
  */
 export async function unlessKnown(
   file: File,
@@ -50,7 +51,7 @@ export async function unlessKnown(
     isKnown = await copyKnown(file, path, { ...options, signal })
     if (isKnown) ending.abort()
   }
-  // If this fails, the upload continues.
+  // If the lookup fails, the upload simply continues.
   const timer = setTimeout(() => void look().catch(() => {}), MEASURE_MS)
   try {
     await send({ signal, onProgress })
@@ -64,9 +65,10 @@ export async function unlessKnown(
 }
 
 /**
- * Copies a file with the same content to `path`. The node finds only files that this person may read.
+ * Finds a file in the drive with the same content as `file`, and copies it to `path`. The node
+ * searches only files that the current user can read.
  *
- * @returns false if there is none
+ * @returns false if there is no such file
  */
 async function copyKnown(
   file: File,

@@ -1,8 +1,9 @@
 /**
- * The API's methods and messages. Their types and fields come from `protos/dps/api/v1`.
+ * Types for the API's methods and messages, derived from `protos/dps/api/v1`.
  *
- * An answer has every field, also with its default value: `''`, `0`, `false` or `[]`. Only messages and fields that
- * the schema calls `optional` can be missing. So "none" is usually an empty value, and not `undefined`.
+ * A decoded response contains every field, even those with a default value (`''`, `0`, `false` or
+ * `[]`). Only nested messages and fields that the schema marks as `optional` can be missing. An
+ * absent value is therefore usually empty rather than `undefined`.
  */
 import {
   type ApiField,
@@ -15,7 +16,7 @@ import type { ApiMethods, Init } from '../../../src/wire/api/types'
 
 export { fromJson } from '../../../src/contract/schema-codec'
 
-/** For example `NodeService/Status`. */
+/** Name of an API method, such as `NodeService/Status`. */
 type Method = keyof ApiMethods
 type OfKind<Kind> = { [M in Method]: ApiMethods[M]['kind'] extends Kind ? M : never }[Method]
 export type UnaryMethod = OfKind<'unary'>
@@ -23,16 +24,19 @@ export type StreamMethod = OfKind<'server_streaming'>
 
 export type Answer<M extends Method> = ApiMethods[M]['answer']
 
-/** Fields that are left out have their default value. */
+/** The request message of an API method. Omitted fields take their default values. */
 export type Question<M extends Method> = Init<ApiMethods[M]['request']>
 
-/** Returns the path of a method, and the names of its messages. */
+/** Returns a method's URL path and the type names of its request and response messages. */
 export function methodOf(method: Method) {
   const methods = clientMethodsOf(method.split('/')[0] as Parameters<typeof clientMethodsOf>[0])
   return [...methods.values()].find(({ path }) => path.endsWith(method))!
 }
 
-/** Converts a request to protobuf's JSON. The node accepts numbers for its 64-bit integers. */
+/**
+ * Converts a request to the protobuf JSON format. The node accepts plain numbers for 64-bit
+ * integers.
+ */
 export function toJson(type: string, request: object): ApiMessage {
   const message = wrapped(type, request)
   const json: ApiMessage = {}
@@ -46,7 +50,7 @@ export function toJson(type: string, request: object): ApiMessage {
 
 function toJsonValue({ type, isMessage, values, jsonValues }: ApiField, value: unknown): unknown {
   if (isMessage) return toJson(type, value as object)
-  // The node refuses an unknown value.
+  // Pass unknown enum values through, so that the node rejects them.
   if (values) return jsonValues![values.indexOf(value as string)] ?? value
   if (type === 'bytes') return btoa(String.fromCharCode(...(value as Uint8Array)))
   return type === 'int64' ? String(value) : value

@@ -1,4 +1,4 @@
-/** The state of the whole cluster, as the node sends it to dashboards. */
+/** API calls that report the state of the whole cluster for dashboards. */
 import type { Answer, Question } from './messages'
 import { call, stream } from './rpc'
 
@@ -10,32 +10,36 @@ export type NodeState = ClusterChanges['nodes'][number]
 export type DiskState = NodeState['disks'][number]
 export type SpaceUse = NonNullable<NodeState['space']>
 
-/** Sends everything first, and then whatever has changed. @throws ApiError */
+/**
+ * Streams the cluster's state: first in full, then as incremental updates.
+ *
+ * @throws ApiError
+ */
 export function watchCluster(options: { signal: AbortSignal }) {
   return stream('MonitorService/WatchCluster', {}, options)
 }
 
-/** The nodes and disks that are assumed to fail at the same time. */
+/** A set of nodes and disks that are assumed to fail at the same time. */
 export type Failure = Question<'MonitorService/WhatIf'>
 export type FailureOutcome = Answer<'MonitorService/WhatIf'>
 
-/** Asks what would happen. Nothing really fails. */
+/** Calculates the consequences of a hypothetical failure, without affecting the cluster. */
 export function whatIf(failure: Failure, signal: AbortSignal): Promise<FailureOutcome> {
   return call('MonitorService/WhatIf', failure, { signal })
 }
 
 export type Sample = Answer<'MonitorService/ReadSamples'>['samples'][number]
 
-/** Measurements of the last time, the oldest first. */
+/** Fetches the metric samples of the last `rangeMs` milliseconds, oldest first. */
 export function readSamples(rangeMs: number, signal: AbortSignal) {
   return call('MonitorService/ReadSamples', { rangeMs }, { signal })
 }
 
 /**
- * Lets a node act as if it had failed, for two minutes.
+ * Starts a failure drill, in which a node behaves as if it had failed for two minutes.
  *
- * @returns when it comes back
- * @throws ApiError if this is dangerous now
+ * @returns the time at which the node comes back, in milliseconds since the epoch
+ * @throws ApiError if a drill would be unsafe right now
  */
 export async function runDrill(node: string): Promise<number> {
   return (await call('MonitorService/RunDrill', { node })).untilMs
@@ -45,7 +49,12 @@ export type EndangeredFile = Answer<'DurabilityService/ListEndangeredFiles'>['fi
 
 const WORST_FIRST = ['lost', 'unavailable', 'at-risk']
 
-/** Finds the worst `limit` of the files that are lost, unavailable or at risk, and counts all. @throws ApiError */
+/**
+ * Returns the total number of files that are lost, unavailable or at risk, along with the `limit`
+ * worst cases.
+ *
+ * @throws ApiError
+ */
 export async function readEndangered(limit: number, signal: AbortSignal) {
   const pages = stream('DurabilityService/ListEndangeredFiles', {}, { signal })
   const rank = ({ state }: EndangeredFile) => WORST_FIRST.indexOf(state)
@@ -60,7 +69,11 @@ export async function readEndangered(limit: number, signal: AbortSignal) {
 
 export type Worker = Answer<'NodeService/ListWorkers'>['workers'][number]
 
-/** The background workers of this node, sorted by name. Only for admins. @throws ApiError */
+/**
+ * Lists this node's background workers, sorted by name. Requires the admin role.
+ *
+ * @throws ApiError
+ */
 export async function listWorkers(signal: AbortSignal): Promise<Worker[]> {
   return (await call('NodeService/ListWorkers', {}, { signal })).workers
 }

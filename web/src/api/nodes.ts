@@ -1,4 +1,4 @@
-/** The API calls that change nodes, repair files, and show how the nodes agree. */
+/** API calls that manage nodes, scrubbing, storage policies and recovery. */
 import type { Answer } from './messages'
 import type { NodeState } from './monitor'
 import { call, stream } from './rpc'
@@ -7,7 +7,7 @@ interface Options {
   signal?: AbortSignal
 }
 
-/** Begins to move all files from a node to others. The cluster continues when this has returned. */
+/** Starts moving all files off a node. The drain continues in the background after this returns. */
 export async function drainNode(node: string): Promise<void> {
   const stopping = new AbortController()
   const events = stream('DurabilityService/DrainNode', { node }, { signal: stopping.signal })
@@ -15,16 +15,24 @@ export async function drainNode(node: string): Promise<void> {
   stopping.abort()
 }
 
+/** Cancels a drain, so that the node accepts copies again. */
 export async function undrainNode(node: string): Promise<void> {
   await call('DurabilityService/UndrainNode', { node })
 }
 
-/** The files that can't be read without a node: their number, and the names of some. Also what its removal revokes. */
+/**
+ * Previews the removal of a node. Returns the number of files that would become unreadable, some of
+ * their names, and the credentials that would be revoked.
+ */
 export function onlyCopiesOn(peer: string, options: Options) {
   return call('ClusterService/Remove', { peer, dryRun: true }, options)
 }
 
-/** @param force also if files can't be read without it */
+/**
+ * Removes a node from the cluster.
+ *
+ * @param force removes the node even if some files become unreadable as a result
+ */
 export async function removeNode(peer: string, force: boolean): Promise<void> {
   await call('ClusterService/Remove', { peer, force })
 }
@@ -35,29 +43,34 @@ export interface NodeSettings {
   kind?: NodeState['kind']
 }
 
+/** Changes a node's name, zone or kind. */
 export async function setNode(node: string, changes: NodeSettings): Promise<void> {
   await call('DurabilityService/SetNode', { node, ...changes })
 }
 
 export type ScrubStatus = Answer<'DurabilityService/ScrubStatus'>
 
+/** Fetches the progress of this node's background scrub. */
 export function readScrub(options: Options): Promise<ScrubStatus> {
   return call('DurabilityService/ScrubStatus', {}, options)
 }
 
+/** Pauses or resumes the background scrub, and returns its new status. */
 export function pauseScrub(paused: boolean): Promise<ScrubStatus> {
   return call('DurabilityService/PauseScrub', { paused })
 }
 
 export interface CheckProgress {
-  /** From 0 to 1. */
+  /** Fraction of the check that is complete, from 0 to 1. */
   done: number
   damaged: number
   repaired: number
   isFinished: boolean
 }
 
-/** Reads all bytes on this node now, and repairs damaged ones. */
+/**
+ * Scrubs all data on this node immediately, repairs any corruption, and yields progress updates.
+ */
 export async function* runScrub(options: Options): AsyncGenerator<CheckProgress> {
   let progress: CheckProgress = { done: 0, damaged: 0, repaired: 0, isFinished: false }
   const events = stream('DurabilityService/RunScrub', { progressHz: 2 }, options)
@@ -76,23 +89,29 @@ export async function* runScrub(options: Options): AsyncGenerator<CheckProgress>
 
 export type Policy = Answer<'DurabilityService/ListPolicies'>['policies'][number]
 
+/** Lists the storage policies, both built-in and user-defined. */
 export async function listPolicies(options: Options): Promise<Policy[]> {
   return (await call('DurabilityService/ListPolicies', {}, options)).policies
 }
 
+/** Creates or updates a storage policy. */
 export async function setPolicy(
   policy: Pick<Policy, 'name' | 'needed' | 'shards' | 'keepLocal'>,
 ): Promise<void> {
   await call('DurabilityService/SetPolicy', policy)
 }
 
+/** Deletes a storage policy. Fails if a file or folder still uses it. */
 export async function removePolicy(name: string): Promise<void> {
   await call('DurabilityService/RemovePolicy', { name })
 }
 
 export type Recovery = Answer<'ClusterService/Recover'>
 
-/** Continues without the nodes that are away. Without `force` it only says what would happen. */
+/**
+ * Makes the cluster continue without its offline nodes. Without `force`, only reports what would
+ * happen.
+ */
 export function recover({ force }: { force: boolean }): Promise<Recovery> {
   return call('ClusterService/Recover', { force })
 }

@@ -1,22 +1,32 @@
-/** Passkeys (WebAuthn): a device logs in with a private key that never leaves it. */
+/** Passkey (WebAuthn) support. A device logs in with a private key that never leaves the device. */
 import { call, request } from './rpc'
 import { login } from './session'
 
-/** Browsers refuse passkeys without encryption, and for addresses that are numbers. */
+/**
+ * Whether passkeys work on this page. Browsers require a secure context and a host name rather than
+ * an IP address.
+ */
 export const canUsePasskeys =
   'PublicKeyCredential' in window &&
   window.isSecureContext &&
   !/^[\d.]+$|^\[/.test(location.hostname)
 
-/** Nothing was changed. The message is for the person. */
+/**
+ * Thrown when a passkey could not be created or used. Nothing was changed, and the message is meant
+ * for the user.
+ */
 export class PasskeyError extends Error {}
 
-/** Adds a passkey for the person who has logged in. @throws PasskeyError, ApiError */
+/**
+ * Creates a passkey and registers it for the logged-in user.
+ *
+ * @throws PasskeyError, ApiError
+ */
 export async function addPasskey(user: string): Promise<void> {
   const credential = await asked(
     navigator.credentials.create({
       publicKey: {
-        // The node knows who has logged in, so it needs no proof.
+        // The session already authenticates the user, so the challenge needn't come from the node.
         challenge: crypto.getRandomValues(new Uint8Array(32)),
         rp: { name: 'Drive' },
         user: { id: new TextEncoder().encode(user), name: user, displayName: user },
@@ -34,7 +44,12 @@ export async function addPasskey(user: string): Promise<void> {
   })
 }
 
-/** @throws PasskeyError, ApiError `unauthenticated` if the node doesn't know the passkey */
+/**
+ * Logs in with a passkey.
+ *
+ * @throws PasskeyError if the browser provides no passkey
+ * @throws ApiError `unauthenticated` if the node doesn't recognize the passkey
+ */
 export async function openWithPasskey(): Promise<void> {
   const { challenge } = await (await request('/v1/passkeys', {})).json()
   const credential = await asked(

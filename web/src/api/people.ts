@@ -1,4 +1,4 @@
-/** The API calls about people, links for guests, and the audit log. */
+/** API calls for users, guest links and the audit log. */
 import type { Folders } from '../../../src/base/write-scope'
 import type { Answer, Question } from './messages'
 import { call } from './rpc'
@@ -7,65 +7,79 @@ interface Options {
   signal?: AbortSignal
 }
 
-/** Each role may do everything that the roles before it may do. */
+/**
+ * User roles, from least to most privileged. Each role includes the permissions of those before it.
+ */
 export const ROLES = ['reader', 'writer', 'admin'] as const
 export type Role = (typeof ROLES)[number]
 
-/** The person who has logged in. */
+/** The logged-in user. */
 export interface Person extends Folders {
-  /** Empty for the owner of the node. */
+  /** The user's name, or an empty string for the node's owner. */
   user: string
   role: Role
 }
 
+/** Fetches the logged-in user's name, role and folders. */
 export async function readPerson(): Promise<Person> {
   return (await call('AccessService/WhoAmI', {})) as Person
 }
 
 export type User = Answer<'AccessService/ListUsers'>['users'][number]
 
+/** Lists all user accounts. */
 export async function listUsers(options: Options): Promise<User[]> {
   return (await call('AccessService/ListUsers', {}, options)).users
 }
 
-/** The address of the drive that other people get. */
+/** The address of the drive to share with other people. */
 export interface Address {
   origin: string
-  /** False if only browsers on the machine of the node can open it. */
+  /** False if the address works only in browsers on the node's own machine. */
   isForOthers: boolean
-  /** True if the cluster has signed the certificate itself, so that browsers warn of it. */
+  /** True if the cluster signed the certificate itself, so browsers show a security warning. */
   isSelfSigned: boolean
 }
 
-/** Whether this browser runs on the machine of the node. */
+/** Whether this browser runs on the same machine as the node. */
 export const isHere = /^(localhost|127\.\d+\.\d+\.\d+|\[::1\])$/.test(location.hostname)
 
-/** `url` is empty if the node accepts no other machines, and `ca` if its certificate was given. */
+/**
+ * Works out which address of the drive to share with other people. `url` is empty if the node
+ * accepts only local connections, and `ca` is empty if the node uses a certificate that the user
+ * supplied.
+ */
 export function addressOf({
   url,
   ca,
   isPublicUrl,
 }: Pick<Answer<'AccessService/SetUser'>, 'url' | 'ca' | 'isPublicUrl'>): Address {
-  // An address that has brought this person here also works for others.
+  // If this browser is on another machine, the address that it used will also work for others.
   const origin = ((isHere || isPublicUrl) && url) || location.origin
   const isSelfSigned =
     ca !== '' && origin.startsWith('https:') && new URL(origin).port === new URL(url).port
   return { origin, isForOthers: !isHere || url !== '', isSelfSigned }
 }
 
+/** Fetches the drive's shareable address, and whether local network access is turned on. */
 export async function readAddress(options?: Options): Promise<Address & { isLan: boolean }> {
   const answer = await call('AccessService/ShowAddress', {}, options)
   return { ...addressOf(answer), isLan: answer.isLan }
 }
 
-/** Opens the drive to the local network, or closes it. Only for the owner. */
+/** Turns access from the local network on or off. Only the node's owner can do this. */
 export async function setLan(isOn: boolean): Promise<Address> {
   return addressOf(await call('AccessService/SetLan', { isOn }))
 }
 
 export type UserChange = Question<'AccessService/SetUser'> & { name: string }
 
-/** @returns the new password, which is empty unless the node was asked to choose one, and where to log in */
+/**
+ * Creates or updates a user account.
+ *
+ * @returns the generated password (empty unless one was requested), the address to log in at, and
+ *   any folders that were created
+ */
 export async function setUser(
   change: UserChange,
 ): Promise<{ password: string; address: Address; createdFolders: string[] }> {
@@ -73,6 +87,7 @@ export async function setUser(
   return { ...answer, address: addressOf(answer) }
 }
 
+/** Deletes a user account, and revokes its sessions and tokens. */
 export async function removeUser(name: string): Promise<void> {
   await call('AccessService/RemoveUser', { name })
 }
@@ -80,14 +95,14 @@ export async function removeUser(name: string): Promise<void> {
 export interface Link {
   id: string
   path: string
-  /** The user who has created it. Empty: the owner of the drive. */
+  /** The user who created the link, or an empty string for the drive's owner. */
   user: string
-  /** True if guests add files and see none. */
+  /** True for an upload-only link, whose guests can add files but can't see any. */
   canAdd: boolean
-  /** 0: never. */
+  /** Expiry time in milliseconds since the epoch, or 0 if the link never expires. */
   expiresAtMs: number
   hasPassword: boolean
-  /** How much guests may add (0: no limit), and have added. */
+  /** Upload limits for guests (0 means unlimited), followed by the amounts uploaded so far. */
   limitBytes: number
   limitFiles: number
   usedBytes: number
@@ -100,43 +115,45 @@ function linkOf({ paths, share, ...token }: Token): Link {
   return { ...token, path: paths[0] ?? '/', canAdd: share === 'drop' }
 }
 
-/** An admin gets the links of everybody, others their own. */
+/** Lists guest links, sorted by path. Admins see all links; other users see only their own. */
 export async function listLinks(options: Options): Promise<Link[]> {
   const answer = await call('AccessService/ListTokens', {}, options)
-  // The other tokens are for programs.
+  // Tokens that aren't shares are API tokens for programs.
   const links = answer.tokens.filter(({ share }) => share !== '')
   return links.map(linkOf).sort((a, b) => a.path.localeCompare(b.path))
 }
 
 export interface NewLink extends Link {
-  /** Part of the address for guests. It can't be shown again later. */
+  /** The secret part of the link's URL. It is available only when the link is created. */
   secret: string
   address: Address
 }
 
+/** Creates a read-only guest link to `path` that expires after `ttlMs`. */
 export async function createLink(path: string, ttlMs: number): Promise<NewLink> {
   const answer = await call('AccessService/CreateToken', { paths: [path], share: 'view', ttlMs })
   return { ...linkOf(answer.token!), secret: answer.secret, address: addressOf(answer) }
 }
 
 export interface LinkChange {
-  /** From now on. 0: never. */
+  /** New lifetime of the link, counted from now, or 0 if it should never expire. */
   ttlMs?: number
   canAdd?: boolean
-  /** 0: no limit. */
+  /** Maximum total size of guest uploads, or 0 for no limit. */
   limitBytes?: number
   limitFiles?: number
-  /** Empty: none. */
+  /** New password for the link. An empty string removes the password. */
   password?: string
 }
 
-/** The address stays the same. */
+/** Updates a guest link's settings without changing its URL. */
 export async function changeLink(id: string, change: LinkChange): Promise<Link> {
   const { canAdd, ...rest } = change
   const share = canAdd === undefined ? '' : canAdd ? 'drop' : 'view'
   return linkOf((await call('AccessService/SetLink', { id, ...rest, share })).token!)
 }
 
+/** Revokes a guest link. */
 export async function removeLink(id: string): Promise<void> {
   await call('AccessService/RemoveToken', { id })
 }
@@ -151,7 +168,7 @@ export interface AuditFilter {
 
 const AUDIT_PAGE = 100
 
-/** The newest entries first. */
+/** Fetches one page of audit log entries that match the filter, newest first. */
 export async function listAudit(filter: AuditFilter, options: Options): Promise<AuditEntry[]> {
   const answer = await call('AccessService/ListAudit', { ...filter, limit: AUDIT_PAGE }, options)
   return answer.entries

@@ -1,8 +1,11 @@
-/** What the node derives from pictures and videos. */
+/**
+ * API calls for the thumbnails, previews and capture times that the node derives from photos and
+ * videos.
+ */
 import { type Entry, viewUrl } from './drive'
 import { request } from './rpc'
 
-/** The address of a JPEG that shows the file. */
+/** Returns the URL of a JPEG thumbnail or preview of the file. */
 export function scaledUrl(entry: Entry, size: 'thumbnail' | 'preview'): string {
   if (entry.guestUrl !== undefined) return `${entry.guestUrl}?${size}`
   const { pathname, searchParams } = new URL(viewUrl(entry), location.href)
@@ -11,21 +14,27 @@ export function scaledUrl(entry: Entry, size: 'thumbnail' | 'preview'): string {
   return `${pathname.replace('/v1/files', '/v1/thumbnails')}?${searchParams}`
 }
 
-/** The name of the decoder that the node lacks for this file. */
+/**
+ * Returns the name of the decoder that the node would need for this file, or null if none is
+ * missing.
+ */
 export async function missingDecoder(entry: Entry, signal: AbortSignal): Promise<string | null> {
   const { headers } = await request(scaledUrl(entry, 'preview'), { method: 'HEAD', signal })
   return headers.get('dps-missing-decoder')
 }
 
 const PATHS_MAX = 200
-/** Reverse proxies refuse addresses of 8 KiB. */
+/** Maximum length of a query string, chosen because reverse proxies reject URLs of 8 KiB. */
 const QUERY_CHARACTERS_MAX = 6_000
 
-/** Capture times by CID. They may be empty, and have a time zone only if the file records nothing but UTC. */
+/**
+ * Capture times, keyed by CID. A value may be empty, and includes a time zone only if the file
+ * records its time solely in UTC.
+ */
 type Times = Record<string, string>
 
 /**
- * Yields the times at which pictures and videos were taken, in several parts.
+ * Yields the capture times of photos and videos in batches.
  *
  * @param options.folder the folder that contains all the entries, if there is one
  */
@@ -35,7 +44,7 @@ export async function* captureTimes(
 ): AsyncGenerator<Times> {
   let left = entries
   if (folder !== undefined && entries.length > PATHS_MAX) {
-    // The node doesn't download cold files for their times, so asking for them again would be in vain.
+    // The node doesn't download cold files to read their times, so don't request those again.
     left = left.filter(({ placement }) => placement?.vault === undefined)
     for await (const times of timesInFolder(folder, signal)) {
       yield times
@@ -45,7 +54,7 @@ export async function* captureTimes(
   yield* timesAtPaths(left, signal)
 }
 
-/** Yields the times that the node has in its cache, or can read at once. */
+/** Yields the capture times in a folder that the node has cached or can read immediately. */
 async function* timesInFolder(folder: string, signal: AbortSignal): AsyncGenerator<Times> {
   for (let after: string | undefined = ''; after !== undefined; ) {
     const query: URLSearchParams = new URLSearchParams({ folder, after })

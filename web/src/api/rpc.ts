@@ -1,4 +1,4 @@
-/** Calls the node's API: ConnectRPC's JSON over HTTP. */
+/** Client for the node's API, which uses ConnectRPC with JSON over HTTP. */
 import { capitalised } from '../system/sentence'
 import {
   type Answer,
@@ -10,10 +10,11 @@ import {
   type UnaryMethod,
 } from './messages'
 
+/** An error that the node returned, or a failure to reach the node. */
 export class ApiError extends Error {
-  /** One of ConnectRPC's codes, for example `not_found`. `offline` when the node doesn't answer. */
+  /** A ConnectRPC error code such as `not_found`, or `offline` if the node isn't responding. */
   readonly code: string
-  /** What to do about it, as the terminal would say. Empty if the node has no advice. */
+  /** Advice on how to fix the error, as the CLI would print it. Empty if the node gave none. */
   readonly hint: string
 
   constructor(code: string, message: string, hint = '') {
@@ -23,31 +24,40 @@ export class ApiError extends Error {
     this.hint = hint
   }
 
+  /** Creates the error for a session that has expired or been logged out. */
   static loginEnded(): ApiError {
     return new ApiError('unauthenticated', 'Your login has ended.')
   }
 
+  /** Creates the error for a connection that dropped during a transfer. */
   static connectionLost(): ApiError {
     return new ApiError('offline', 'The connection was lost.')
   }
 
+  /** Creates the error for a name that is already in use. */
   static nameTaken(): ApiError {
     return new ApiError('already_exists', 'There is something with this name already.')
   }
 
-  /** The message as a sentence. */
+  /** The message formatted as a sentence, with a capital letter and a final period. */
   get sentence(): string {
     return `${capitalised(this.message.replace(/^api: /, '')).replace(/\.$/, '')}.`
   }
 }
 
+/**
+ * Converts any thrown value to an {@link ApiError}. Other kinds of error get the code `unknown`.
+ */
 export function apiErrorOf(thrown: unknown): ApiError {
   return thrown instanceof ApiError ? thrown : new ApiError('unknown', String(thrown))
 }
 
 interface Options {
   signal?: AbortSignal | undefined
-  /** Fails instead of reading a node without a quorum. For reads on which a change depends. */
+  /**
+   * If true, the call fails instead of returning stale data from a node that has no quorum. Use
+   * this for reads that a write depends on.
+   */
   isCurrent?: boolean
 }
 
@@ -58,7 +68,7 @@ const STATUS_CODES: Record<number, string> = {
   409: 'already_exists',
   412: 'already_exists',
   429: 'resource_exhausted',
-  // A reverse proxy answers with 502 or 504 while the node is down.
+  // A reverse proxy responds with 502 or 504 while the node is down.
   502: 'offline',
   503: 'unavailable',
   504: 'offline',
@@ -66,15 +76,20 @@ const STATUS_CODES: Record<number, string> = {
 }
 
 /**
- * Listens for answers that a node without a quorum gives from its own replica. It gets the time after which changes may be
- * missing, in milliseconds since the epoch.
+ * Listeners that are called when a node without a quorum serves a stale read from its own replica.
+ * They receive the time after which changes may be missing, in milliseconds since the epoch.
  */
 export const staleAnswers = new Set<(sinceMs: number) => void>()
 
-/** Listens for responses which say that the browser is not logged in. */
+/**
+ * Listeners that are called when the node rejects a request because the browser is not logged in.
+ */
 export const loginRefusals = new Set<() => void>()
 
-/** Like `fetch`, but throws an {@link ApiError} when the node can't be reached or refuses. */
+/**
+ * Sends an HTTP request with `fetch`, and throws an {@link ApiError} if the node is unreachable or
+ * responds with an error.
+ */
 export async function request(url: string, init: RequestInit): Promise<Response> {
   let response: Response
   try {
@@ -90,12 +105,12 @@ export async function request(url: string, init: RequestInit): Promise<Response>
   throw errorOf(body, codeOf(response.status))
 }
 
-/** Finds the error code for answers without one in the body. */
+/** Maps an HTTP status to an error code, for responses that have no code in their body. */
 export function codeOf(status: number): string {
   return STATUS_CODES[status] ?? 'unknown'
 }
 
-/** Reads both forms of errors: those of ConnectRPC, and those of the plain HTTP routes. */
+/** Parses an error body, in either ConnectRPC's format or that of the plain HTTP routes. */
 export function errorOf(body: unknown, fallback: string): ApiError {
   const outer = (body ?? {}) as { error?: unknown; code?: string; message?: string }
   const {
@@ -108,7 +123,7 @@ export function errorOf(body: unknown, fallback: string): ApiError {
   const own = reason === 'NODE_STOPPING' ? 'offline' : (code?.toLowerCase() ?? fallback)
   if (own !== 'unauthenticated') return new ApiError(own, message ?? 'The node refused this.', hint)
   for (const listener of loginRefusals) listener()
-  // The node's message is about tokens, and is meant for programs.
+  // Replace the node's message, which talks about tokens and is meant for API clients.
   return ApiError.loginEnded()
 }
 
@@ -125,7 +140,11 @@ function headersOf(type: string, { isCurrent }: Options) {
   return { 'content-type': type, 'connect-protocol-version': '1', 'dps-stale-reads': staleReads }
 }
 
-/** Calls a method that has one answer. @throws ApiError */
+/**
+ * Calls a unary API method and returns its response.
+ *
+ * @throws ApiError
+ */
 export async function call<M extends UnaryMethod>(
   method: M,
   message: Question<M>,
@@ -142,11 +161,18 @@ export async function call<M extends UnaryMethod>(
   return fromJson(output, await response.json()) as Answer<M>
 }
 
-/** A message begins with a byte of flags and its length. The last one has this flag. */
+/**
+ * Flag that marks the last message of a stream. Each message starts with a flags byte and its
+ * length.
+ */
 const END_FLAG = 2
 const HEADER_BYTES = 5
 
-/** Calls a method that answers with a stream of messages. @throws ApiError */
+/**
+ * Calls a server-streaming API method and yields its responses.
+ *
+ * @throws ApiError
+ */
 export async function* stream<M extends StreamMethod>(
   method: M,
   message: Question<M>,
@@ -176,7 +202,7 @@ async function* frames(body: ReadableStream<Uint8Array>, signal: AbortSignal | u
   const decoder = new TextDecoder()
   let pieces: Uint8Array[] = []
   let bytes = 0
-  // Length of the next message with its header.
+  // Length of the next message, including its header.
   let wanted = HEADER_BYTES
   try {
     while (true) {

@@ -1,14 +1,24 @@
-/** The API calls for what protects the files: vaults and alerts. Only for admins. All throw an `ApiError`. */
+/**
+ * API calls for the safeguards that protect files: disk redundancy, vaults and alerts. They all
+ * require the admin role and throw an `ApiError` on failure.
+ */
 import type { Answer, Question } from './messages'
 import { call, stream } from './rpc'
 
 export type Safeguard = Answer<'MonitorService/ListSafeguards'>['safeguards'][number]
 
+/**
+ * Lists the recommended safeguards, such as a backup or a second machine, and whether each is in
+ * place.
+ */
 export async function listSafeguards(signal?: AbortSignal): Promise<Safeguard[]> {
   return (await call('MonitorService/ListSafeguards', {}, { signal })).safeguards
 }
 
-/** Makes the node's machine survive the loss of any one disk. Needs the owner of that machine. */
+/**
+ * Sets up the node's machine to survive the loss of any one disk. Only that machine's owner can do
+ * this.
+ */
 export function protectDisks(paths: string[]) {
   return call('DiskService/ProtectDisks', { paths })
 }
@@ -17,28 +27,32 @@ export type Vault = Answer<'VaultService/ListVaults'>['vaults'][number]
 export type VaultRequest = Question<'VaultService/AddVault'>
 export type VaultOptions = NonNullable<VaultRequest['options']>
 
+/** Lists the cluster's vaults with their status. */
 export async function listVaults(signal: AbortSignal): Promise<Vault[]> {
   return (await call('VaultService/ListVaults', {}, { signal })).vaults
 }
 
+/** Lists a vault's 100 most recent snapshots, newest first. */
 export function listSnapshots(name: string, signal: AbortSignal) {
   return call('VaultService/ListVaultSnapshots', { name }, { signal })
 }
 
-/** May be repeated with the same request. */
+/** Adds a vault. It is safe to retry with the same request. */
 export function addVault(request: VaultRequest) {
   return call('VaultService/AddVault', request)
 }
 
+/** Changes a vault's options, such as its credentials. */
 export async function setVault(name: string, options: VaultOptions): Promise<void> {
   await call('VaultService/SetVault', { name, options })
 }
 
+/** Removes a vault from the cluster. Its data stays in the store. */
 export async function removeVault(name: string): Promise<void> {
   await call('VaultService/RemoveVault', { name })
 }
 
-/** Runs a task to its end. */
+/** Runs a backup or a restore test on a vault, and returns the report when it finishes. */
 export async function runVaultTask(name: string, task: 'backup' | 'check') {
   for await (const { report } of stream('VaultService/RunVaultTask', { name, task }))
     if (report) return report
@@ -47,21 +61,27 @@ export async function runVaultTask(name: string, task: 'backup' | 'check') {
 
 export type AlertChannel = Answer<'MonitorService/ListAlertChannels'>['channels'][number]
 
+/** Lists the configured alert channels (email and webhook). */
 export async function listAlertChannels(signal: AbortSignal): Promise<AlertChannel[]> {
   return (await call('MonitorService/ListAlertChannels', {}, { signal })).channels
 }
 
-/** Sends a test message, and saves the channel if that is accepted. */
+/**
+ * Sends a test message through an alert channel, and saves the channel only if the message is
+ * accepted.
+ */
 export async function setAlertChannel(
   addresses: Question<'MonitorService/SetAlertChannel'>,
 ): Promise<void> {
   await call('MonitorService/SetAlertChannel', addresses)
 }
 
+/** Sends a test message through an existing alert channel. */
 export async function testAlertChannel(kind: AlertChannel['kind']): Promise<void> {
   await call('MonitorService/TestAlertChannel', { kind })
 }
 
+/** Removes the email or webhook alert channel. */
 export async function removeAlertChannel(kind: AlertChannel['kind']): Promise<void> {
   await call('MonitorService/RemoveAlertChannel', { kind })
 }

@@ -1,19 +1,26 @@
 /**
- * Logging in. `dps-node web` opens the app with a one-time code in the fragment of the address,
- * which the browser sends to nobody. The node exchanges it, or a name and password, for a cookie that scripts
- * can't read.
+ * API calls for logging in and out. `dps-node web` opens the app with a one-time code in the URL
+ * fragment, which browsers never send to a server. The node exchanges that code, or a name and
+ * password, for a cookie that scripts can't read.
  */
 import type { CommandForm } from '../../../src/base/command-form'
 import { request } from './rpc'
 
-/** Returns the code, and removes it from the address so that the browser's history doesn't contain it. */
+/**
+ * Returns the login code from the URL, and removes it so that it doesn't stay in the browser's
+ * history.
+ */
 function takeCode(): string | undefined {
   const [, code] = /^#login=([\w-]+)$/.exec(location.hash) ?? []
   if (code !== undefined) history.replaceState(null, '', '#/')
   return code
 }
 
-/** @throws ApiError `unauthenticated` when there is no valid code and no session */
+/**
+ * Logs in with the one-time code in the URL or, if there is none, checks for an existing session.
+ *
+ * @throws ApiError `unauthenticated` if there is neither a valid code nor a session
+ */
 export async function openSession(): Promise<void> {
   const code = takeCode()
   if (code === undefined) {
@@ -23,26 +30,39 @@ export async function openSession(): Promise<void> {
   await login({ code })
 }
 
-/** @throws ApiError `unauthenticated` when the name or the password is wrong */
+/**
+ * Logs in with a user name and password.
+ *
+ * @throws ApiError `unauthenticated` if the name or password is wrong
+ */
 export async function openWithPassword(user: string, password: string): Promise<void> {
   await login({ user, password })
 }
 
-/** The other server at which people can log in, or an empty text. */
+/**
+ * Returns the name of the OpenID provider that users can log in with, or an empty string if there
+ * is none.
+ */
 export async function otherLogin(): Promise<string> {
   const answer = await request('/v1/openid', {})
   return ((await answer.json()) as { provider: string }).provider
 }
 
+/**
+ * Fetches how `dps-node` is invoked on the node's machine, so that the app can show commands that
+ * work there.
+ */
 export async function readCommandForm(): Promise<CommandForm> {
   const answer = await request('/v1/command-form', {})
   return (await answer.json()) as CommandForm
 }
 
+/** Logs this browser out. */
 export async function closeSession(): Promise<void> {
   await request('/v1/session', { method: 'DELETE' })
 }
 
+/** Exchanges credentials (a one-time code, a password or a passkey) for a session cookie. */
 export async function login(message: object): Promise<void> {
   await request('/v1/session', {
     method: 'POST',

@@ -1,4 +1,4 @@
-/** What a guest with a link can do. */
+/** API calls for guests who have opened a shared link. */
 import type { Entry } from './drive'
 import { request } from './rpc'
 import { sendBody, type UploadOptions } from './upload'
@@ -11,37 +11,45 @@ export interface SharedEntry {
 
 export interface Share {
   name: string
-  /** The user who has shared it. Empty: the owner of the drive. */
+  /** The user who shared the link, or an empty string for the drive's owner. */
   by: string
-  /** Milliseconds since the epoch. 0: never. */
+  /** Expiry time in milliseconds since the epoch, or 0 if the link never expires. */
   expiresAtMs: number
-  /** True if guests add files and see none. */
+  /** True for an upload-only link, whose guests can add files but can't see any. */
   canAdd: boolean
-  /** True if a single file is shared. */
+  /** True if the link shares a single file rather than a folder. */
   isFile?: boolean
   entries: SharedEntry[]
-  /** What guests may still add. A field is absent if the link has no such limit. */
+  /** How much guests can still upload. A field is absent if the link has no such limit. */
   room?: { bytes?: number; files?: number }
-  /** True if the guest must enter the password first. Then everything else is missing. */
+  /** True if the guest must enter the password first. In that case all other fields are absent. */
   needsPassword?: boolean
 }
 
-/** The secret of the link in the address of this page. */
+/**
+ * Returns the guest link's secret from the page's URL, or undefined if the page is not a guest
+ * link.
+ */
 export function linkInAddress(): string | undefined {
   return /^#share=([\w-]+)$/.exec(location.hash)?.[1]
 }
 
+/** Fetches a guest link's settings and the entries of one of its folders. */
 export async function readShare(link: string, folder: string): Promise<Share> {
   const response = await request(`/v1/share/${link}?path=${encodeURIComponent(folder)}`, {})
   return (await response.json()) as Share
 }
 
+/** Returns the URL of a file or folder within a guest link, with `query` appended. */
 export function sharedUrl(link: string, path: string, query: string): string {
   const names = path.split('/').filter((name) => name !== '')
   return `/v1/shared/${link}${names.map((name) => `/${encodeURIComponent(name)}`).join('')}${query}`
 }
 
-/** The entries as the components of the drive need them. Their paths begin at the shared folder. */
+/**
+ * Converts a link's entries to the `Entry` type that the drive's components use. Their paths are
+ * relative to the shared folder.
+ */
 export function guestEntries(link: string, folder: string, { entries, isFile }: Share): Entry[] {
   const untold = { sizeIsPartial: false, changedAt: 0, version: 0, cid: '', entries: 0 }
   return entries.map(({ name, kind, sizeBytes = 0 }) => {
@@ -57,6 +65,7 @@ export function guestEntries(link: string, folder: string, { entries, isFile }: 
   })
 }
 
+/** Uploads a file through an upload-only guest link. */
 export async function addSharedFile(
   link: string,
   file: File,
@@ -65,12 +74,16 @@ export async function addSharedFile(
   await sendBody('PUT', sharedUrl(link, file.name, ''), file, {}, sending)
 }
 
-/** @throws ApiError `unauthenticated` when the password is wrong */
+/**
+ * Unlocks a password-protected guest link.
+ *
+ * @throws ApiError `unauthenticated` if the password is wrong
+ */
 export async function openShare(link: string, password: string): Promise<void> {
   await request(`/v1/share/${link}`, { method: 'POST', body: JSON.stringify({ password }) })
 }
 
-/** The beginning of a text. */
+/** Fetches the first 1 KiB of a text file. */
 export async function readBeginning(url: string, signal: AbortSignal): Promise<string> {
   return await (await request(url, { headers: { range: 'bytes=0-1023' }, signal })).text()
 }

@@ -1,6 +1,7 @@
 /**
- * Sends one file to the node. An interrupted upload of a large file continues where it stopped
- * (https://tus.io). After a reload of the page, it continues when the same file is sent again.
+ * Uploads a single file to the node. Large files use resumable uploads (https://tus.io), so an
+ * interrupted upload continues where it stopped. After a page reload, it resumes when the same file
+ * is uploaded again.
  */
 import { fileIdOf } from '../file-id/file-id'
 import { type Entry, fileUrl, mtimeNsOf, statPath } from './drive'
@@ -9,18 +10,29 @@ import { ApiError, codeOf, errorOf, request } from './rpc'
 
 export interface UploadOptions {
   signal: AbortSignal
-  /** The version of the entry that the file replaces, or 0 if there must be none. Otherwise the upload fails. */
+  /**
+   * Expected version of the entry to replace, or 0 if no entry may exist. The upload fails on a
+   * mismatch.
+   */
   version: number
-  /** The person who sends the file; empty for the owner. The upload fails if another one has logged in. */
+  /**
+   * The uploading user, or an empty string for the owner. The upload fails if a different user has
+   * since logged in.
+   */
   user: string
   onProgress(sentBytes: number): void
 }
 
-/** Smaller files are sent again from the beginning. */
+/**
+ * Minimum file size for a resumable upload. Smaller files restart from the beginning if
+ * interrupted.
+ */
 const RESUMABLE_BYTES = 4_000_000
 
 /**
- * @returns whether the drive had the content already, so that it was not sent
+ * Uploads a file to `path`, using a resumable upload if the file is large.
+ *
+ * @returns true if the drive already had the same content, so the upload was skipped
  * @throws ApiError
  */
 export async function uploadFile(
@@ -41,7 +53,11 @@ function senderOf({ user }: Pick<UploadOptions, 'user'>) {
   return { 'dps-expected-user': user || '-' }
 }
 
-/** Returns the current entry at a path, or undefined if there is none. @throws ApiError */
+/**
+ * Returns the current entry at a path, or undefined if there is none. Never reads stale data.
+ *
+ * @throws ApiError
+ */
 export async function currentEntry(path: string, signal: AbortSignal): Promise<Entry | undefined> {
   try {
     return (await statPath(path, { signal, isCurrent: true })).entry
@@ -52,8 +68,8 @@ export async function currentEntry(path: string, signal: AbortSignal): Promise<E
 }
 
 /**
- * Returns whether an entry has the content of a local file. It may also be false for an equal, large file whose upload
- * was interrupted, because that gets another CID.
+ * Checks whether an entry has the same content as a local file. May return a false negative for a
+ * large file whose upload was interrupted, because such a file gets a different CID.
  */
 export async function hasSameContent(
   entry: Entry,
@@ -62,7 +78,7 @@ export async function hasSameContent(
 ): Promise<boolean> {
   if (entry.kind !== 'file' || entry.sizeBytes !== file.size) return false
   if (file.size >= RESUMABLE_BYTES) return entry.cid === (await fileIdOf(file, signal))
-  // `fileIdOf` is made for large files, and starts a thread for each.
+  // Compare small files byte by byte, because `fileIdOf` starts a worker thread for each file.
   const response = await request(fileUrl(entry.path), { signal })
   const body = await response.arrayBuffer().catch(() => Promise.reject(ApiError.connectionLost()))
   const stored = new Uint8Array(body)
@@ -70,7 +86,10 @@ export async function hasSameContent(
   return stored.length === local.length && stored.every((byte, at) => byte === local[at])
 }
 
-/** Frees the bytes that unfinished uploads to these paths have sent. If that fails, they expire later. */
+/**
+ * Deletes the partial data of unfinished uploads to these paths. If that fails, the data expires
+ * later.
+ */
 export function abandonUploads(paths: ReadonlySet<string>, user: string): void {
   for (const [key, address] of addresses.read()) {
     const [sender, path] = key.split('\n')
@@ -82,7 +101,8 @@ export function abandonUploads(paths: ReadonlySet<string>, user: string): void {
 
 async function uploadResumable(file: File, path: string, options: UploadOptions): Promise<boolean> {
   const { signal, version, user, onProgress } = options
-  // The node would report another entry only after the last byte. That may also be this file, if a response was lost.
+  // Check for a conflicting entry now, because the node would report it only after the last byte.
+  // The entry may even be this file, if an earlier response was lost.
   if (((await currentEntry(path, signal))?.version ?? 0) !== version) {
     throw ApiError.nameTaken()
   }
@@ -109,7 +129,7 @@ async function uploadResumable(file: File, path: string, options: UploadOptions)
   return isKnown
 }
 
-/** @returns the address of the new upload */
+/** Creates a resumable upload on the node and returns its URL. */
 async function begin(file: File, path: string, options: UploadOptions): Promise<string> {
   const metadata = {
     path,
@@ -135,7 +155,10 @@ function base64(text: string): string {
   return btoa(String.fromCharCode(...new TextEncoder().encode(text)))
 }
 
-/** @returns undefined if the upload can't continue, because it has expired or its file was stored and then removed */
+/**
+ * Returns the URL and current offset of a resumable upload. Returns undefined if the upload can't
+ * be resumed, because it has expired or because its file was stored and later deleted.
+ */
 async function stateOf(address: string, signal: AbortSignal) {
   try {
     const headers = { 'tus-resumable': '1.0.0' }
@@ -149,7 +172,10 @@ async function stateOf(address: string, signal: AbortSignal) {
   }
 }
 
-/** Addresses of uploads that have begun. The browser keeps them, so that a reload loses nothing. */
+/**
+ * URLs of resumable uploads in progress. They are kept in local storage so that they survive a page
+ * reload.
+ */
 const addresses = {
   key: 'uploads',
   max: 500,
@@ -174,7 +200,8 @@ const addresses = {
 }
 
 /**
- * Sends a body. `fetch` doesn't tell how much was sent, so this is an XMLHttpRequest.
+ * Sends a request body and reports its progress. Uses XMLHttpRequest because `fetch` doesn't report
+ * upload progress.
  *
  * @throws ApiError
  */
@@ -210,14 +237,17 @@ export function sendBody(
   })
 }
 
-/** Some answers have one JSON line for each step. A failure is the last one. */
+/**
+ * Returns the error in an upload's response, or undefined on success. Some responses have one JSON
+ * line per step, in which case an error is on the last line.
+ */
 function failureOf({ status, responseText }: XMLHttpRequest): ApiError | undefined {
   const last = responseText.trimEnd().split('\n').at(-1) ?? ''
   let answer: { error?: unknown } = {}
   try {
     answer = JSON.parse(last)
   } catch {
-    // The body is empty or not JSON. The status code decides.
+    // The body is empty or not JSON, so rely on the status code.
   }
   if (status >= 200 && status < 300 && answer.error === undefined) return undefined
   return errorOf(answer, codeOf(status))

@@ -1,21 +1,24 @@
-/** The API calls that list and restore past versions: entries that were replaced or removed. */
+/**
+ * API calls that list and restore earlier versions, which are entries that were replaced or
+ * deleted.
+ */
 import type { Author, Changed } from './drive'
 import type { Answer } from './messages'
 import { ApiError, call, stream } from './rpc'
 
 export interface PastVersion {
-  /** Names this version when it is restored. */
+  /** Identifies this version in a restore request. */
   number: number
   path: string
   kind: 'file' | 'directory' | 'symlink'
   sizeBytes: number
   cid: string
-  /** Milliseconds since the epoch. */
+  /** Modification time. Like the two times below, it is in milliseconds since the epoch. */
   changedAt: number
   endedAt: number
   keptUntil: number
   putBy: Author
-  /** Who replaced or removed it. */
+  /** Who replaced or deleted this version. */
   endedBy: Author
 }
 
@@ -32,13 +35,13 @@ interface Options {
   signal?: AbortSignal
 }
 
-/** Lists the earlier versions of a file, the newest first. */
+/** Lists the earlier versions of a file, newest first. */
 export async function listVersions(path: string, options: Options): Promise<PastVersion[]> {
   const answer = await call('VersionsService/ListVersions', { path }, options)
   return answer.versions.map(versionOf)
 }
 
-/** Lists removed files and folders, the newest first. */
+/** Lists deleted files and folders, newest first. */
 export async function listTrash(options: Options): Promise<PastVersion[]> {
   const found: PastVersion[] = []
   const pages = stream('VersionsService/ListTrash', {}, options)
@@ -46,14 +49,19 @@ export async function listTrash(options: Options): Promise<PastVersion[]> {
   return found
 }
 
-/** Restores a past version. An entry that it replaces becomes a past version too. */
+/**
+ * Restores an earlier version. If that replaces an entry, the entry is kept as an earlier version
+ * too.
+ */
 export function restore({ path, number }: PastVersion): Promise<Changed> {
   return call('VersionsService/Restore', { path, number })
 }
 
 /**
- * Undoes one change, by the number that its answer had.
- * @throws ApiError if an entry could not be undone, for example because somebody has changed it since
+ * Undoes a change, identified by the change number from its response.
+ *
+ * @throws ApiError if an entry could not be reverted, for example because someone has changed it
+ *   since
  */
 export async function undoChange(change: number): Promise<void> {
   const pages = stream('VersionsService/Undo', { change })
@@ -62,19 +70,28 @@ export async function undoChange(change: number): Promise<void> {
   if (failure !== undefined) throw new ApiError('failed_precondition', failure)
 }
 
-/** What emptying the trash would take out of the sealed states of the history. */
+/** Describes the files that emptying the trash would also remove from the history. */
 export interface SealedInTrash {
   files: number
-  /** Only admins may. For other people these files stay in the trash. */
+  /**
+   * Whether the user can remove these files, which only admins can. For other users, they stay in
+   * the trash.
+   */
   mayDestroy: boolean
 }
 
+/** Counts the files in the trash that are also part of the history, without deleting anything. */
 export async function sealedInTrash(): Promise<SealedInTrash> {
   const answer = await call('VersionsService/EmptyTrash', { dryRun: true })
   return { files: answer.sealed?.files ?? 0, mayDestroy: answer.mayForce }
 }
 
-/** @param sealed what happens to files that sealed states contain. Without it, the call fails if there are some */
+/**
+ * Empties the trash.
+ *
+ * @param sealed what to do with files that are also part of the history. If omitted, the call fails
+ *   when there are any
+ */
 export async function emptyTrash(sealed?: 'destroy' | 'keep'): Promise<void> {
   const choice = { force: sealed === 'destroy', keepHistory: sealed === 'keep' }
   await call('VersionsService/EmptyTrash', choice)

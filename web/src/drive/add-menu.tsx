@@ -1,4 +1,4 @@
-/** The button that creates folders and uploads files. */
+/** The "Add" button, which uploads files and creates folders. */
 import { useRef } from 'react'
 import { Button } from 'react-aria-components/Button'
 import { Menu, MenuItem, MenuTrigger } from 'react-aria-components/Menu'
@@ -11,6 +11,7 @@ interface AddMenuProps {
   onNewFolder(): void
 }
 
+/** Renders the "Add" button and its menu for uploading to `folder` or creating a subfolder. */
 export function AddMenu({ folder, onNewFolder }: AddMenuProps) {
   const files = useRef<HTMLInputElement>(null)
   const directory = useRef<HTMLInputElement>(null)

@@ -1,10 +1,14 @@
-/** The buckets that S3 clients have made. Their objects have keys and no paths, so the drive can't open them. */
+/**
+ * Shows the buckets that S3 clients have created. Their objects have keys rather than paths, so the
+ * web app can't open them.
+ */
 import type { Entry } from '../api/drive'
 import { ForAdmins } from '../ui/allowed'
 import { Command } from '../ui/command'
 import { formatBytes, plural } from '../ui/format'
 import { Icon } from '../ui/icons'
 
+/** Lists S3 buckets with their sizes. Renders nothing if there are none. */
 export function Buckets({ buckets }: { buckets: readonly Entry[] }) {
   const [first] = buckets
   if (first === undefined) return null

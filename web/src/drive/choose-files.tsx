@@ -2,17 +2,18 @@ import { type ReactNode, useRef } from 'react'
 import { uploadFiles } from '../state/choose-files'
 
 interface ChooseFilesProps {
-  /** The folder that gets the files. */
+  /** The folder to upload the files to. */
   folder: string
   className: string
   testId?: string
   children: ReactNode
 }
 
-/** A button that opens the browser's dialog for files, and uploads the chosen ones. */
+/** Renders a button that opens the browser's file picker and uploads the selected files. */
 export function ChooseFiles({ folder, className, testId, children }: ChooseFilesProps) {
   const input = useRef<HTMLInputElement>(null)
-  // Not React's `onChange`, which loses the choice if the button disappears while the dialog is open.
+  // Avoid React's `onChange`, which loses the selection if the button unmounts while the picker is
+  // open.
   const attach = (picker: HTMLInputElement | null) => {
     if (picker === null) return
     input.current = picker

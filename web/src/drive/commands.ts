@@ -1,6 +1,6 @@
 /**
- * The commands for files. The menus, the bar above the list and the keyboard shortcuts are made from this
- * list.
+ * Defines the file commands. The menus, the selection toolbar and the keyboard shortcuts are all
+ * generated from this list.
  */
 import type { Entry } from '../api/drive'
 import type { Person } from '../api/people'
@@ -11,27 +11,30 @@ import { changeStars, hasStar } from '../state/stars'
 export interface Command {
   readonly id: string
   readonly title: string
-  /** For the bar above the list. */
+  /** Alternative title for the selection toolbar. */
   readonly shortTitle?: string
   readonly icon: string
-  /** Shown in menus, for example `Ctrl S`. Several keys are separated by ` or `. */
+  /**
+   * The keyboard shortcut as shown in menus, for example `Ctrl S`. Alternatives are separated by
+   * ` or `.
+   */
   readonly keys?: string
   readonly isDanger?: boolean
-  /** Whether it changes files. */
+  /** Whether the command modifies files, and therefore needs write access. */
   readonly isChange?: boolean
-  /** Whether the command can be used on this selection. */
+  /** Returns whether the command is available for this selection. */
   isPossible(chosen: readonly Entry[]): boolean
   run(chosen: readonly Entry[]): void
 }
 
 const IS_MAC = /Mac|iPhone|iPad/.test(navigator.platform)
 
-/** On a Mac, Cmd stands for Ctrl. */
+/** Formats a keyboard shortcut for display, using ⌘ instead of Ctrl on Apple devices. */
 export function shownKeys(keys: string): string {
   return IS_MAC ? keys.replace('Ctrl ', '⌘').replace('Delete', '⌫') : keys
 }
 
-/** Whether the pressed keys are those of a command. */
+/** Returns whether a keyboard event matches a command's shortcut. */
 export function matchesKeys(event: KeyboardEvent, keys: string): boolean {
   // No command uses Shift or Alt.
   if (event.shiftKey || event.altKey) return false
@@ -61,7 +64,10 @@ export interface CommandActions {
   details(): void
 }
 
-/** In the order of the menu. Changes are possible only where the person may make them. */
+/**
+ * Returns the file commands in menu order. Commands that modify files are available only where the
+ * user has write access.
+ */
 export function commandsOf(who: Person, folder: string, actions: CommandActions): Command[] {
   return allCommands(actions).map((command) => {
     if (!command.isChange) return command

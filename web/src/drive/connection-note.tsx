@@ -1,4 +1,4 @@
-/** A message for the time while the drive can't be reached, or may be out of date. */
+/** The banner that appears while the drive is unreachable or may be out of date. */
 import { statPath } from '../api/drive'
 import { connection } from '../state/follow'
 import { useStaleSince } from '../state/stale'
@@ -8,6 +8,7 @@ import { Icon } from '../ui/icons'
 
 const probe = () => statPath('/')
 
+/** Shows a banner if the node is not responding or has lost its quorum, and nothing otherwise. */
 export function ConnectionNote() {
   const state = useStore(connection)
   const sinceMs = useStaleSince(probe)
@@ -34,7 +35,7 @@ export function ConnectionNote() {
         </p>
       ) : (
         <>
-          {/* A page can't tell a stopped node from one whose new certificate the browser refuses. */}
+          {/* Offer a reload, because a rejected new certificate looks just like a stopped node. */}
           <p className="grow">
             <b>This node does not answer.</b> Nothing is lost, and the page keeps trying. If the
             node is running, reload the page.

@@ -1,4 +1,4 @@
-/** The menu at the pointer, with the commands for the selection. */
+/** The context menu of the file list. */
 import { useRef } from 'react'
 import { Menu, MenuItem } from 'react-aria-components/Menu'
 import { Popover } from 'react-aria-components/Popover'
@@ -19,6 +19,7 @@ interface ContextMenuProps {
   onClose(): void
 }
 
+/** Shows the commands that are available for the selection, in a menu at the pointer's position. */
 export function ContextMenu({ place, commands, chosen, onClose }: ContextMenuProps) {
   const anchor = useRef<HTMLSpanElement>(null)
   const possible = commands.filter((command) => command.isPossible(chosen))

@@ -1,4 +1,4 @@
-/** The folders above the one that is shown. */
+/** Breadcrumb navigation for the current folder. */
 import { Fragment } from 'react'
 import { parentOf } from '../api/drive'
 import { nameOf } from '../state/actions'
@@ -6,6 +6,7 @@ import { addressOf, foldersAbove } from '../state/place'
 import { Icon } from '../ui/icons'
 import { DropLink } from './drop-link'
 
+/** Shows the current folder's name, preceded by links to its ancestors that also accept drops. */
 export function Crumbs({ folder }: { folder: string }) {
   const above = foldersAbove(folder).slice(0, -1)
   const parent = parentOf(folder)

@@ -1,11 +1,11 @@
-/** Photos are shown by the day on which they were taken. */
+/** Groups photos by the day on which they were taken. */
 import type { Entry } from '../api/drive'
 import { isPhotoOrVideo, previewOf } from '../preview/kinds'
 import { formatDay, plural } from '../ui/format'
 
-/** Entries that follow each other, below one heading. */
+/** A run of consecutive entries that share a heading. */
 export interface Group {
-  /** Position of the first entry. */
+  /** Index of the group's first entry. */
   readonly first: number
   readonly title?: string
   readonly detail?: string
@@ -14,7 +14,9 @@ export interface Group {
 const FILES_MIN = 3
 const SHARE_MIN = 0.6
 
-/** Whether most of the files are photos or videos. */
+/**
+ * Returns whether the entries contain at least three files and most of them are photos or videos.
+ */
 export function arePhotos(entries: readonly Entry[]): boolean {
   const files = entries.filter(({ kind }) => kind === 'file')
   return (
@@ -22,7 +24,12 @@ export function arePhotos(entries: readonly Entry[]): boolean {
   )
 }
 
-/** @param entries folders first, then files by time */
+/**
+ * Groups entries by the day on which they were taken or last modified. Folders form a group without
+ * a title.
+ *
+ * @param entries sorted with folders first, then files by time
+ */
 export function groupsByDay(entries: readonly Entry[]): Group[] {
   const groups: { first: number; title?: string }[] = []
   for (const [first, entry] of entries.entries()) {

@@ -1,4 +1,4 @@
-/** The details of the selected entries, or of the folder. */
+/** The details pane, which describes the selected entries or the current folder. */
 
 import { useEffect, useState } from 'react'
 import type { Member } from '../api/drive'
@@ -20,10 +20,10 @@ import { totalOf } from './selection-bar'
 import { Versions } from './versions'
 
 interface DetailsProps {
-  /** Shown while nothing is selected. */
+  /** Heading to show when nothing is selected. */
   title: string
   entries: readonly Entry[]
-  /** False while `entries` is still being read, and if that has failed. */
+  /** False while `entries` is still loading, or if loading failed. */
   isKnown: boolean
   chosen: readonly Entry[]
   onOpen(entry: Entry): void
@@ -31,6 +31,10 @@ interface DetailsProps {
   onClose(): void
 }
 
+/**
+ * Shows the full details of a single selected entry, or otherwise a summary of the selection or
+ * folder.
+ */
 export function Details(props: DetailsProps) {
   const { chosen, onClose } = props
   const [entry] = chosen
@@ -55,7 +59,7 @@ export function Details(props: DetailsProps) {
 
 const PICTURES_MAX = 4
 
-/** Several selected entries, or the whole folder while nothing is selected. */
+/** Summarizes a multiple selection, or the whole folder when nothing is selected. */
 function Several({ title, entries, isKnown, chosen }: DetailsProps) {
   const isFolder = chosen.length === 0
   const shown = isFolder ? entries : chosen
@@ -108,7 +112,7 @@ function OneEntry({ entry, onOpen, onDownload }: DetailsProps & { entry: Entry }
     const reading = new AbortController()
     statPath(path, { signal: reading.signal })
       .then(setKnown)
-      // The entry was removed or renamed meanwhile; the list shows that.
+      // The entry was deleted or renamed in the meantime, which the file list will show.
       .catch(() => {})
     return () => reading.abort()
   }, [path, isThere])
@@ -157,7 +161,10 @@ function OneEntry({ entry, onOpen, onDownload }: DetailsProps & { entry: Entry }
   )
 }
 
-/** How safe the file is, in one sentence. */
+/**
+ * Describes a file's redundancy or cold storage state for the user. Returns undefined if there is
+ * nothing to report.
+ */
 function outlookOf({ holders, failuresTolerated, vault }: Known): string | undefined {
   if (vault !== undefined && failuresTolerated === -1) return `The vault “${vault}” has lost it.`
   if (vault !== undefined && holders.length > 0) return `A part is only in the vault “${vault}”.`

@@ -1,4 +1,4 @@
-/** The list of transfers below the files. */
+/** The transfer panel below the file list. */
 import { useState } from 'react'
 import { useStore } from '../state/store'
 import {
@@ -36,6 +36,10 @@ function headlineOf(list: readonly Transfer[]): string {
   return doneFiles < files ? `Only ${count} uploaded` : 'Some folders were not created'
 }
 
+/**
+ * Shows the overall upload progress and a collapsible list of transfers. Renders nothing if there
+ * are none.
+ */
 export function Dock() {
   const { list, bytesPerSecond } = useStore(transfers)
   const [isOpen, setOpen] = useState(!matchMedia('(max-width: 700px)').matches)
@@ -46,7 +50,7 @@ export function Dock() {
   const leftBytes = sum(leftOf)
   const isDone = list.every(({ state }) => state === 'done')
   const lines = list.filter(({ isFolded }) => !isFolded)
-  // Transfers that need an answer are always shown.
+  // Transfers that need the user's attention stay visible even when the list is collapsed.
   const shown = lines.filter(({ state }) => isOpen || state === 'exists' || state === 'incomplete')
   const rest = [
     leftBytes > 0 && `${formatBytes(leftBytes)} left`,

@@ -1,4 +1,6 @@
-/** The drive: places at the side, the files of a folder, their details, and transfers. */
+/**
+ * The main view of the drive: the sidebar, the file list, the details pane and the transfer panel.
+ */
 import {
   lazy,
   type MouseEvent,
@@ -76,10 +78,13 @@ const TITLES: Partial<Record<Page, string>> = {
   starred: 'Starred',
 }
 
-/** Whether a wide window shows the details beside the list. */
+/** Whether the details pane is open beside the list in wide windows. Persists across reloads. */
 const wideDetails = new KeptStore('details', true)
 const view = new KeptStore<'list' | 'grid'>('view', 'list')
 
+/**
+ * Renders the drive's main view, and owns the selection, sort order, search text and open dialogs.
+ */
 export function Drive() {
   const folder = useStore(place)
   const shown = useStore(page)
@@ -106,7 +111,8 @@ export function Drive() {
   const hasFiles = !WITHOUT_FILES.includes(shown)
   const isFolder = collection === undefined
   const { members = [] } = useStore(system)?.cluster ?? {}
-  // A single node has one copy of everything. That is no news, unless a file is only in a vault.
+  // On a single node every file has one copy, so show that column only if a file is in cold
+  // storage.
   const hasCopies =
     isFolder && (members.length > 1 || listing.entries.some(({ placement }) => placement?.vault))
   const hasDetails = hasFiles && (isWide ? isWideOpen : isSheetOpen)
@@ -115,7 +121,7 @@ export function Drive() {
   useBackCloses(hasDetails && !isWide, () => setSheetOpen(false))
 
   useEffect(() => {
-    // After going back from a folder, this folder is selected.
+    // After navigating up, select the folder that the user came from.
     const [, ...above] = foldersAbove(last.current ?? '/')
     const before = above.find((path) => parentOf(path) === folder)
     setSelected(before === undefined ? NOTHING : new Set([before]))

@@ -1,4 +1,4 @@
-/** A link to a folder, on which files can be dropped. */
+/** A folder link that is also a drop target. */
 import { type AnchorHTMLAttributes, useRef } from 'react'
 import { useDrop } from 'react-aria/useDrop'
 import { dropInto, operationFor } from './drops'
@@ -7,6 +7,7 @@ interface DropLinkProps extends AnchorHTMLAttributes<HTMLAnchorElement> {
   folder: string
 }
 
+/** Renders a link that moves or uploads anything dropped on it into `folder`. */
 export function DropLink({ folder, ...props }: DropLinkProps) {
   const ref = useRef<HTMLAnchorElement>(null)
   const { dropProps, isDropTarget } = useDrop({

@@ -1,30 +1,36 @@
-/** Moves entries that are dragged inside the app, and uploads files that come from outside. */
+/**
+ * Handles drag and drop: entries dragged within the app are moved, and files dragged in from
+ * outside are uploaded.
+ */
 import type { DragItem, DropItem, DropOperation, Key } from '@react-types/shared'
 import { moveInto } from '../state/actions'
 import { uploadDropped } from '../state/choose-files'
 import { mayChange, person } from '../state/person'
 
-/** Marks entries of the drive while they are dragged. */
+/** MIME type that identifies a drag of entries from the drive. */
 const PATHS_TYPE = 'application/x-dps-paths'
 
 interface Types {
   has(type: string): boolean
 }
 
+/** Builds the drag payload for the entries at these paths. */
 export function dragItems(paths: readonly Key[]): DragItem[] {
   return [{ [PATHS_TYPE]: JSON.stringify(paths), 'text/plain': paths.join('\n') }]
 }
 
+/** Returns whether a drag carries entries from the drive rather than files from outside the app. */
 export function isInternal(types: Types): boolean {
   return types.has(PATHS_TYPE)
 }
 
-/** Returns what a drop into a folder would do. */
+/** Returns whether a drop into a folder would move, upload (`copy`) or be rejected (`cancel`). */
 export function operationFor(types: Types, folder: string): DropOperation {
   if (!mayChange(person.value, folder)) return 'cancel'
   return isInternal(types) ? 'move' : 'copy'
 }
 
+/** Handles a drop by moving the dragged entries, or uploading the dragged files, into `folder`. */
 export async function dropInto(folder: string, items: readonly DropItem[]): Promise<void> {
   const [first] = items
   if (first?.kind === 'text' && isInternal(first.types)) {

@@ -15,7 +15,10 @@ interface EmptyProps {
   error: ApiError | undefined
 }
 
-/** A message in place of the entries, for empty folders, searches without results, and errors. */
+/**
+ * Shows a placeholder instead of the file list when a folder is empty, a search has no results, or
+ * loading failed.
+ */
 export function Empty({ page, folder, wanted, error }: EmptyProps) {
   const mayAdd = mayChange(useStore(person), folder)
   const hasBuckets = Boolean(useStore(folderStore('/')).buckets?.length)

@@ -1,6 +1,6 @@
 /**
- * The area around the list. Files can be dropped anywhere on it. Dragging from an empty place draws a frame,
- * which selects the entries inside.
+ * The container around the file list. It accepts dropped files anywhere, and dragging from an empty
+ * spot draws a rectangle that selects the entries it touches.
  */
 import { type MouseEvent, type PointerEvent, type ReactNode, useRef, useState } from 'react'
 import { useDrop } from 'react-aria/useDrop'
@@ -18,23 +18,30 @@ interface FileAreaProps {
   folder: string
   selected: ReadonlySet<string>
   onSelect(paths: ReadonlySet<string>): void
-  /** A right click beside the entries. */
+  /** Called on a right click outside any entry. */
   onMenu(event: MouseEvent): void
   children: ReactNode
 }
 
 interface Start {
   readonly x: number
-  /** In the list, so that it stays there while the list scrolls. */
+  /**
+   * Vertical position including the list's scroll offset, so that the point stays anchored while
+   * the list scrolls.
+   */
   readonly y: number
   readonly list: HTMLElement
   readonly kept: ReadonlySet<string>
-  /** Whether the frame was over an entry when it was last seen. */
+  /**
+   * For each entry path, whether the selection rectangle touched the entry when it was last
+   * rendered.
+   */
   readonly known: Map<string, boolean>
 }
 
 const EDGE_PX = 24
 
+/** Wraps the file list with a drop zone for uploads and with rectangle selection. */
 export function FileArea({ folder, selected, onSelect, onMenu, children }: FileAreaProps) {
   const area = useRef<HTMLDivElement>(null)
   const { dropProps, isDropTarget } = useDrop({
@@ -50,9 +57,10 @@ export function FileArea({ folder, selected, onSelect, onMenu, children }: FileA
     const list = event.currentTarget.querySelector<HTMLElement>('.list')
     if (event.pointerType !== 'mouse' || event.button !== 0 || list === null) return
     if (target.closest('[data-key], button, a, input')) return
-    // This was a click on the scroll bar.
+    // Ignore clicks on the scroll bar.
     if (event.clientX > list.getBoundingClientRect().left + list.clientWidth) return
-    // React Aria leaves the focus where it was, for example on a button, which would get the next keys.
+    // React Aria would leave the focus where it was, so a button might receive the next key
+    // presses.
     const focused = document.activeElement
     if (focused instanceof HTMLElement && !list.contains(focused)) focused.blur()
     const isMore = event.shiftKey || event.ctrlKey || event.metaKey
@@ -81,7 +89,7 @@ export function FileArea({ folder, selected, onSelect, onMenu, children }: FileA
       width: Math.abs(event.clientX - from.x),
       height: Math.abs(event.clientY - top),
     }
-    // Only visible entries are in the page. The selection of the others stays as it was.
+    // Only visible entries are in the DOM. The others keep their previous selection state.
     for (const element of list.querySelectorAll<HTMLElement>('[data-key]')) {
       known.set(element.dataset.key!, touches(element.getBoundingClientRect(), next))
     }

@@ -1,4 +1,7 @@
-/** The entries of a folder, as a list or grid. Only visible entries are in the page. */
+/**
+ * A virtualized list or grid of a folder's entries. Only entries in or near the viewport are
+ * rendered.
+ */
 import type { Key } from '@react-types/shared'
 import {
   type MouseEvent,
@@ -23,13 +26,13 @@ import { ListItem } from './list-item'
 export interface FileListProps {
   label: string
   isGrid: boolean
-  /** Whether the entries have a heading for each day. */
+  /** Whether the entries are grouped by day, with a heading for each day. */
   isByDay: boolean
   entries: readonly Entry[]
   selected: ReadonlySet<string>
-  /** Path of the entry whose name is being changed. */
+  /** Path of the entry that is being renamed. */
   renamed: string | undefined
-  /** Whether the list gets the keyboard focus when it appears. */
+  /** Whether the list takes the keyboard focus when it mounts. */
   hasFocus: boolean
   onSelect(paths: ReadonlySet<string>): void
   onOpen(path: string): void
@@ -37,9 +40,14 @@ export interface FileListProps {
 }
 
 const FINGERS = '(pointer: coarse), (max-width: 700px)'
-/** Entries within this distance of the visible area are in the page too, so that scrolling shows no gaps. */
+/**
+ * Entries within this distance of the viewport are also rendered, so that scrolling shows no gaps.
+ */
 const MARGIN_PX = 400
-/** Scrolling less than this changes nothing. */
+/**
+ * The scroll position is rounded down to a multiple of this, so that small scrolls don't cause a
+ * render.
+ */
 const STEP_PX = 100
 const names = new Intl.Collator('en', { usage: 'search', sensitivity: 'base' })
 
@@ -48,7 +56,9 @@ function areaOf(list: HTMLElement | null): Area {
   return { top: scrollTop, width: clientWidth, height: clientHeight }
 }
 
-/** Returns the visible area of a scrolling list. It changes in steps. */
+/**
+ * Tracks the viewport of a scrolling list. The scroll position is updated in steps of `STEP_PX`.
+ */
 function useArea(list: RefObject<HTMLElement | null>): Area {
   const [area, setArea] = useState<Area>({ top: 0, width: 0, height: 0 })
   useLayoutEffect(() => {
@@ -72,6 +82,9 @@ function useArea(list: RefObject<HTMLElement | null>): Area {
   return area
 }
 
+/**
+ * Renders entries as a virtualized list or grid, with multiple selection and keyboard navigation.
+ */
 export function FileList(props: FileListProps) {
   const { label, isGrid, isByDay, entries, selected, renamed, hasFocus } = props
   const { onSelect, onOpen, onMenu } = props
@@ -103,7 +116,7 @@ export function FileList(props: FileListProps) {
     selectionMode: 'multiple',
     selectionBehavior: 'replace',
     selectedKeys: selected,
-    // React Aria's own set also knows where the selection began, which Shift needs.
+    // Pass on React Aria's own set, because it records the anchor that Shift-selection needs.
     onSelectionChange: (keys) =>
       onSelect((keys === 'all' ? new Set(collection.getKeys()) : keys) as Set<string>),
   })
@@ -128,7 +141,7 @@ export function FileList(props: FileListProps) {
   gridProps.onKeyDown = (event) => {
     const before = selectionManager.focusedKey
     onKeyDown?.(event)
-    // Typing the beginning of a name selects the entry, too.
+    // Type-ahead should select the matching entry, not just focus it.
     const found = selectionManager.focusedKey
     const isTyped = event.key.length === 1 && !event.ctrlKey && !event.metaKey
     if (!isTyped || found === null) return
@@ -136,7 +149,7 @@ export function FileList(props: FileListProps) {
       selectionManager.replaceSelection(found)
     }
   }
-  // Otherwise the list would select an entry when a space is typed as part of a name.
+  // While renaming, stop the list from treating a typed space as a selection key.
   if (renamed !== undefined) delete gridProps.onKeyDownCapture
   const { isFocusVisible } = useFocusVisible()
   // biome-ignore lint/correctness/useExhaustiveDependencies: only when the list appears
@@ -148,7 +161,7 @@ export function FileList(props: FileListProps) {
   const [first, end] = geometry.between(...near)
   const shown = new Set<number>()
   for (let index = first; index < end; index++) shown.add(index)
-  // The focused entry must always be in the page, even if it was scrolled out of view.
+  // Always render the focused entry, even if it has scrolled out of view.
   const indexOf = (key: Key | null | undefined) => collection.indexOf(key ?? '')
   for (const index of [indexOf(selectionManager.focusedKey), indexOf(renamed)]) {
     if (index !== undefined) shown.add(index)
@@ -180,7 +193,7 @@ export function FileList(props: FileListProps) {
   )
 }
 
-/** Returns the keyboard focus to an entry after its name was edited. */
+/** Moves the keyboard focus back to an entry after it has been renamed. */
 export function focusEntry(path: string): void {
   requestAnimationFrame(() => {
     document.querySelector<HTMLElement>(`.list [data-key="${CSS.escape(path)}"]`)?.focus()

@@ -1,4 +1,4 @@
-/** How large a folder may become. Admins can change it. */
+/** The size limit section of a folder's details. */
 import type { Entry } from '../api/drive'
 import { listQuotas } from '../api/quotas'
 import { useIsAdmin } from '../state/person'
@@ -6,6 +6,7 @@ import { useAnswer } from '../state/use-answer'
 import { QuotaUse } from '../ui/quota-use'
 import { SizeLimit } from '../ui/size-limit'
 
+/** Shows a folder's quota and usage, and lets admins change the limit. */
 export function FolderLimit({ folder }: { folder: Entry }) {
   const { path, version, sizeBytes } = folder
   const isAdmin = useIsAdmin()

@@ -1,4 +1,4 @@
-/** The folder tree at the side: the top folders, and the folders on the path to the current one. */
+/** The folder tree in the sidebar. */
 import { useEffect, useMemo } from 'react'
 import { folderStore, readFolder } from '../state/folders'
 import { addressOf } from '../state/place'
@@ -7,9 +7,10 @@ import { Icon } from '../ui/icons'
 import { DropLink } from './drop-link'
 import { byName } from './sorting'
 
-/** Largest number of folders at one level. Nobody finds a folder in a longer list. */
+/** Maximum number of folders shown per level. A longer list would be too hard to scan. */
 const SHOWN_MAX = 200
 
+/** Shows the top-level folders, expanded along the path to the current folder, `place`. */
 export function FolderTree({ place }: { place: string }) {
   const { entries } = useStore(folderStore('/'))
   if (!entries.some(({ kind }) => kind === 'directory')) return <div className="tree" />

@@ -1,4 +1,7 @@
-/** Where the entries of a list or grid are. All have the same size. Groups of them may have headings. */
+/**
+ * Calculates the layout of the file list and grid. All entries have the same size, and groups of
+ * entries can have headings.
+ */
 import type { Key, LayoutDelegate, Rect, Size } from '@react-types/shared'
 import type { Group } from './days'
 import type { EntryCollection } from './entry-collection'
@@ -12,12 +15,12 @@ export interface Area {
 
 interface GeometryInit {
   collection: EntryCollection
-  /** Width of the list. */
+  /** Width of the list, in pixels. */
   width: number
-  /** Height of a row in a list. A grid has none. */
+  /** Row height of the list view, in pixels. Undefined for the grid view. */
   rowHeight: number | undefined
   groups: readonly Group[]
-  /** The visible area. */
+  /** Returns the area that is currently visible. */
   visible(): Area
 }
 
@@ -29,13 +32,17 @@ const HEADING_HEIGHT = 36
 interface Part {
   readonly group: Group
   readonly count: number
-  /** Top of its heading, if it has one. */
+  /** Vertical position at which the group starts, including its heading if it has one. */
   readonly top: number
-  /** Top of its first row of entries. */
+  /** Vertical position of the group's first row of entries. */
   readonly rowsTop: number
   readonly bottom: number
 }
 
+/**
+ * Computes the position of each entry without measuring the DOM, for virtualization and React
+ * Aria's keyboard navigation.
+ */
 export class Geometry implements LayoutDelegate {
   readonly #init: GeometryInit
   readonly #columns: number = 1
@@ -58,10 +65,12 @@ export class Geometry implements LayoutDelegate {
     this.#parts = this.#partsOf(init)
   }
 
+  /** Total height of all rows and headings, in pixels. */
   get contentHeight(): number {
     return Math.max(0, (this.#parts.at(-1)?.bottom ?? 0) - this.#gap)
   }
 
+  /** Returns the position and size of the entry at `index`. */
   rectAt(index: number): Rect {
     const { group, rowsTop } = this.#parts.findLast((part) => part.group.first <= index)!
     const place = index - group.first
@@ -73,7 +82,7 @@ export class Geometry implements LayoutDelegate {
     }
   }
 
-  /** Returns the first entry between two heights, and the position after the last one. */
+  /** Returns the index range `[first, end)` of the entries between two vertical positions. */
   between(top: number, bottom: number): [number, number] {
     const height = this.#itemHeight + this.#gap
     const parts = this.#partsBetween(top, bottom)
@@ -88,7 +97,7 @@ export class Geometry implements LayoutDelegate {
     ]
   }
 
-  /** The headings between two heights, with their places. */
+  /** Returns the titled groups that overlap a vertical range, with the position of each heading. */
   headingsBetween(top: number, bottom: number): { group: Group; top: number }[] {
     return this.#partsBetween(top, bottom).filter(({ group }) => group.title !== undefined)
   }
@@ -115,16 +124,19 @@ export class Geometry implements LayoutDelegate {
     })
   }
 
+  /** Returns the position and size of the entry with this path, or null if there is none. */
   getItemRect(key: Key): Rect | null {
     const index = this.#init.collection.indexOf(key)
     return index === undefined ? null : this.rectAt(index)
   }
 
+  /** Returns the part of the content that is currently scrolled into view. */
   getVisibleRect(): Rect {
     const { top, width, height } = this.#init.visible()
     return { x: 0, y: top, width, height }
   }
 
+  /** Returns the size of the whole scrollable content. */
   getContentSize(): Size {
     return { width: this.#init.width, height: this.contentHeight }
   }

@@ -1,4 +1,4 @@
-/** All keys. The key `?` shows them. */
+/** The keyboard shortcut reference, which the `?` key opens. */
 import { MessageBox } from '../ui/message-box'
 import { type Command, shownKeys } from './commands'
 
@@ -24,6 +24,7 @@ interface KeyHelpProps {
   onClose(): void
 }
 
+/** Shows a dialog that lists all keyboard shortcuts. */
 export function KeyHelp({ commands, isOpen, onClose }: KeyHelpProps) {
   const ofCommands = commands.flatMap(({ keys, title }) => (keys ? [[keys, title] as const] : []))
   return (

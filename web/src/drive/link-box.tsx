@@ -1,4 +1,4 @@
-/** A link for guests: its address, a QR code, and what can be changed about it. */
+/** The dialog for a guest link, with its URL, a QR code and its settings. */
 import type { FormEvent, ReactNode } from 'react'
 import type { Link, NewLink } from '../api/people'
 import { nameOf } from '../state/actions'
@@ -10,6 +10,7 @@ import { AddressNote, ForOthers } from '../ui/for-others'
 import { formatBytes, formatTimeInSentence, plural } from '../ui/format'
 import { MessageBox } from '../ui/message-box'
 
+/** Shows the dialog for the link in `shownLink`, if there is one. */
 export function LinkBox() {
   const link = useStore(shownLink)
   const close = () => shownLink.set(undefined)
@@ -20,7 +21,7 @@ export function LinkBox() {
   )
 }
 
-/** Until when, and what guests can do, in one sentence. */
+/** Describes in one sentence what a link lets guests do, and until when. */
 export function describeLink({ canAdd, expiresAtMs, hasPassword }: Link): string {
   const what = canAdd ? 'can add files, and see none' : 'can read the files'
   const until = expiresAtMs === 0 ? 'Guests' : `Until ${formatTimeInSentence(expiresAtMs)}, guests`
@@ -73,7 +74,9 @@ const LIMITS = [
   },
 ] as const
 
-/** How much guests may add in all, and have added. */
+/**
+ * Lets the user set a link's total upload limits, and shows how much guests have uploaded so far.
+ */
 function Limits({ link }: { link: Link }) {
   return (
     <>

@@ -1,4 +1,4 @@
-/** One entry in the list or grid: can be selected, opened and dragged. Files can be dropped on folders. */
+/** The interactive wrapper around each entry in the list or grid. */
 import type { Node, Rect } from '@react-types/shared'
 import { type MouseEvent, useRef } from 'react'
 import { mergeProps } from 'react-aria/mergeProps'
@@ -24,12 +24,16 @@ interface ListItemProps {
   onMenu(event: MouseEvent, path: string): void
 }
 
+/**
+ * Renders an entry as a row or tile that can be selected, opened and dragged. Folders also accept
+ * drops.
+ */
 export function ListItem({ node, state, rect, isGrid, isRenamed, onMenu }: ListItemProps) {
   const entry = node.value!
   const { path, name, kind } = entry
   const ref = useRef<HTMLDivElement>(null)
   const grip = useRef<HTMLButtonElement>(null)
-  // With `isVirtualized`, React Aria would look through all entries to find the number of this one.
+  // Omit `isVirtualized`, because React Aria would scan all entries to find this one's index.
   const item = { node, shouldSelectOnPressUp: true }
   const { rowProps, gridCellProps, isSelected } = useGridListItem(item, state, ref)
   const { dragProps, dragButtonProps, isDragging } = useDrag({
@@ -48,7 +52,7 @@ export function ListItem({ node, state, rect, isGrid, isRenamed, onMenu }: ListI
     'aria-rowindex': node.index + 1,
     onContextMenu: (event: MouseEvent) => onMenu(event, path),
   })
-  // Otherwise the arrow keys would leave the field.
+  // While renaming, keep the arrow keys from moving the focus out of the text field.
   if (isRenamed) delete props.onKeyDownCapture
   const { paths, isCut } = useStore(clipboard)
   const { x, y, width, height } = rect
@@ -65,7 +69,7 @@ export function ListItem({ node, state, rect, isGrid, isRenamed, onMenu }: ListI
     >
       <div {...gridCellProps} className="cell">
         {isGrid ? <Tile entry={entry} /> : <Row entry={entry} />}
-        {/* For the keyboard: → reaches it, Enter picks the entry up. A mouse drags the whole row. */}
+        {/* Keyboard drag handle: → focuses it and Enter starts the drag. A mouse drags the row. */}
         <button
           {...buttonProps}
           ref={grip}

@@ -1,4 +1,4 @@
-/** The link to the account, and the button with which people log out. */
+/** The account link and the logout button in the sidebar. */
 import { closeSession } from '../api/session'
 import { report } from '../state/actions'
 import { isBusy, reloadWithoutAsking } from '../state/leaving'
@@ -6,11 +6,13 @@ import { person } from '../state/person'
 import { useStore } from '../state/store'
 import { Icon } from '../ui/icons'
 
+/** Logs out and reloads the page. Asks for confirmation first if an upload is in progress. */
 export async function logOut(): Promise<void> {
   if (isBusy() && !confirm('An upload is not finished. Log out anyway?')) return
   await closeSession().then(reloadWithoutAsking, report)
 }
 
+/** Renders a link to the account page and, for everyone except the owner, a logout button. */
 export function LogOut() {
   const { user } = useStore(person)
   return (

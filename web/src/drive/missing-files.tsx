@@ -1,8 +1,11 @@
-/** The part of the list of transfers that shows what an incomplete upload has left out. */
+/** The part of the transfer panel that explains an incomplete upload. */
 import { useRef, useState } from 'react'
 import { resumeTransfer, supplyFiles, type Transfer } from '../state/transfers'
 import { listChosen } from '../state/uploads/listing'
 
+/**
+ * Lists the files that failed to upload, grouped by reason, with a button to continue the upload.
+ */
 export function MissingFiles({ transfer }: { transfer: Transfer }) {
   const { id, name, isFolder, files, missing, needsFiles } = transfer
   const input = useRef<HTMLInputElement>(null)

@@ -1,4 +1,4 @@
-/** On a phone, the places and buttons for which there is no room below the list. */
+/** The overflow menu of the phone layout. */
 import { Button } from 'react-aria-components/Button'
 import { Menu, MenuItem, MenuTrigger } from 'react-aria-components/Menu'
 import { Popover } from 'react-aria-components/Popover'
@@ -11,6 +11,7 @@ import { plural } from '../ui/format'
 import { Icon } from '../ui/icons'
 import { logOut } from './log-out'
 
+/** Renders the "More" menu, with the pages and actions that don't fit in a phone's bottom bar. */
 export function MoreMenu() {
   const who = useStore(person)
   const lacking = useStore(system)?.lacking ?? 0

@@ -1,6 +1,6 @@
 import { splitName } from '../ui/format'
 
-/** A name that loses its middle where there is no room, so that its ending stays readable. */
+/** Shows a file name, truncated in the middle if necessary so that its ending stays visible. */
 export function Name({ name }: { name: string }) {
   const [stem, ending] = splitName(name)
   return (

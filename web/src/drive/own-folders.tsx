@@ -1,4 +1,4 @@
-/** In a folder that the person can't change, says where files can be added, and which of the person's folders are gone. */
+/** Notes that guide a user who is in a folder without write access. */
 import { makeFolder, namesOf, statPath } from '../api/drive'
 import type { ApiError } from '../api/rpc'
 import { nameOf, report } from '../state/actions'
@@ -18,6 +18,10 @@ async function isFolder(path: string, signal: AbortSignal): Promise<boolean> {
   }
 }
 
+/**
+ * Links to the folders that the user can add files to, and warns about any assigned folders that no
+ * longer exist.
+ */
 export function OwnFolders({ folder }: { folder: string }) {
   const top = useStore(folderStore('/'))
   const who = useStore(person)

@@ -1,4 +1,4 @@
-/** Shows what anybody may do through S3, without a key. */
+/** Shows what anyone can do through S3 without an access key. */
 import type { Entry } from '../api/drive'
 import { listPublic, type PublicBucket } from '../api/public'
 import { useIsAdmin } from '../state/person'
@@ -14,10 +14,12 @@ import { useStore } from '../state/store'
 import { useAnswer } from '../state/use-answer'
 import { Icon } from '../ui/icons'
 
+/** Returns whether an entry should be marked as publicly accessible through S3. */
 export function useIsPublic(entry: Entry): boolean {
   return isMarkedPublic(useStore(publicBuckets), entry)
 }
 
+/** Renders the globe icon that marks a public entry. */
 export function PublicMark() {
   return (
     <span className="public" title="Public" role="img" aria-label="Public">
@@ -26,7 +28,7 @@ export function PublicMark() {
   )
 }
 
-/** A section of the details. */
+/** Renders the public access section of the details pane, if the entry is in a public bucket. */
 export function PublicAccess({ entry }: { entry: Entry }) {
   const bucket = bucketOfPath(useStore(publicBuckets), entry.path)
   return bucket === undefined ? null : <InBucket entry={entry} bucket={bucket} />
@@ -53,7 +55,10 @@ function InBucket({ entry, bucket }: { entry: Entry; bucket: PublicBucket }) {
   )
 }
 
-/** The lines of the page of links. Buckets that are no folders appear only there. */
+/**
+ * Lists the public buckets on the Links page. Buckets that aren't folders of the drive appear only
+ * there.
+ */
 export function PublicLines() {
   return useStore(publicBuckets).map((bucket) => (
     <li key={bucket.path}>

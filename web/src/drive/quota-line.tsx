@@ -1,4 +1,4 @@
-/** The quota that limits the open folder. It may be that of a folder above. */
+/** The line above the file list that shows how much of a quota is left. */
 import type { Entry } from '../api/drive'
 import { listQuotas } from '../api/quotas'
 import { nameOf } from '../state/actions'
@@ -6,9 +6,13 @@ import { useAnswer } from '../state/use-answer'
 import { formatBytes } from '../ui/format'
 import { QuotaUse } from '../ui/quota-use'
 
-/** Changes in other folders count too. */
+/** Polling interval for the quota, because changes in other folders also count towards it. */
 const EVERY_MS = 15_000
 
+/**
+ * Shows the free space under the tightest quota that applies to the folder, which may be an
+ * ancestor's.
+ */
 export function QuotaLine({ folder, entries }: { folder: string; entries: readonly Entry[] }) {
   const bytes = entries.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
   const key = `${folder} ${bytes}`

@@ -1,4 +1,4 @@
-/** One entry of the list. */
+/** The content of a row in the list view. */
 import { createContext, type KeyboardEvent, useContext, useRef } from 'react'
 import { type Entry, parentOf } from '../api/drive'
 import { useThumbnail } from '../preview/use-thumbnail'
@@ -13,17 +13,21 @@ import { Name } from './name'
 import { PublicMark, useIsPublic } from './public-access'
 
 export interface Renaming {
-  /** Path of the entry whose name is being changed. */
+  /** Path of the entry that is being renamed. */
   readonly path: string | undefined
   end(entry: Entry, name: string | undefined): void
 }
 
 export const RenamingContext = createContext<Renaming>({ path: undefined, end: () => {} })
 
+/**
+ * Formats an entry's size for display. Falls back to the item count for folders without a known
+ * size.
+ */
 export function sizeOf(entry: Entry): string {
   const { kind, sizeBytes, sizeIsPartial } = entry
   if (kind === 'symlink') return ''
-  // Only listings of folders add up what is in a folder.
+  // Only folder listings include the total size of a folder.
   if (kind === 'directory' && sizeBytes === 0) {
     return entry.entries === 0 ? 'Empty' : plural(entry.entries, 'item')
   }
@@ -36,6 +40,7 @@ function underline(entry: Entry): string {
   return `${time} · ${size}`
 }
 
+/** Shows an entry's thumbnail, or an icon for its type if there is no thumbnail. */
 export function Glyph({ entry }: { entry: Entry }) {
   const thumbnail = useThumbnail(entry)
   if (thumbnail === undefined) return <KindGlyph kind={entry.kind} name={entry.name} />
@@ -46,6 +51,7 @@ export function Glyph({ entry }: { entry: Entry }) {
   )
 }
 
+/** Shows the icon for a folder, a symlink or a file's type. */
 export function KindGlyph({ kind, name }: Pick<Entry, 'kind' | 'name'>) {
   const isFolder = kind === 'directory'
   return (
@@ -55,6 +61,10 @@ export function KindGlyph({ kind, name }: Pick<Entry, 'kind' | 'name'>) {
   )
 }
 
+/**
+ * Renders an entry's cells in the list view: icon, name, badges, modification time, size and
+ * copies.
+ */
 export function Row({ entry }: { entry: Entry }) {
   const renaming = useContext(RenamingContext)
   const shown = useStore(place)
@@ -92,6 +102,10 @@ export function Row({ entry }: { entry: Entry }) {
   )
 }
 
+/**
+ * Renders the inline field for renaming an entry. Enter or leaving the field saves the name, and
+ * Escape cancels.
+ */
 export function RenameField({ entry, end }: { entry: Entry; end: Renaming['end'] }) {
   const isOver = useRef(false)
   const finish = (name: string | undefined) => {
@@ -100,7 +114,7 @@ export function RenameField({ entry, end }: { entry: Entry; end: Renaming['end']
     end(entry, name)
   }
   const onKeyDown = (event: KeyboardEvent<HTMLInputElement>) => {
-    // Otherwise the list would move its focus, or search for a name that begins with the typed letter.
+    // Keep the list from handling the key as navigation or type-ahead.
     event.stopPropagation()
     if (event.key === 'Enter') finish(event.currentTarget.value.trim())
     else if (event.key === 'Escape') finish(undefined)

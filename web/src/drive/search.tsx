@@ -8,6 +8,7 @@ interface SearchProps {
   onChange(text: string): void
 }
 
+/** Renders the search field, which the `/` key focuses. */
 export function Search({ text, onChange }: SearchProps) {
   const input = useRef<HTMLInputElement>(null)
   useEffect(() => {
@@ -17,7 +18,7 @@ export function Search({ text, onChange }: SearchProps) {
       event.stopPropagation()
       input.current?.focus()
     }
-    // Runs before the list, which would use the key to select an entry by its name.
+    // Listen in the capture phase, because the list would consume the key for type-ahead.
     addEventListener('keydown', onKey, { capture: true })
     return () => removeEventListener('keydown', onKey, { capture: true })
   }, [])

@@ -1,4 +1,4 @@
-/** The bar above the list: the number of entries in the folder, or the selection with its commands. */
+/** The toolbar above the file list. */
 import type { MouseEvent } from 'react'
 import type { Entry } from '../api/drive'
 import { clearClipboard, clipboard, paste } from '../state/clipboard'
@@ -16,14 +16,21 @@ interface SelectionBarProps {
   onClear(): void
 }
 
-/** The commands in the bar. The others are in the menu. */
+/** Ids of the commands shown in the toolbar. The others are in the "More actions" menu. */
 const SHOWN = ['download', 'cut', 'rename', 'remove']
 
+/**
+ * Formats the total size of the entries, prefixed with "over" if any size is only a lower bound.
+ */
 export function totalOf(entries: readonly Entry[]): string {
   const bytes = entries.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
   return `${entries.some(({ sizeIsPartial }) => sizeIsPartial) ? 'over ' : ''}${formatBytes(bytes)}`
 }
 
+/**
+ * Shows the selection and its commands. If nothing is selected, shows a pending paste or the
+ * folder's item count.
+ */
 export function SelectionBar(props: SelectionBarProps) {
   const { folder, entries, chosen, commands, onMore, onClear } = props
   const { paths, isCut } = useStore(clipboard)

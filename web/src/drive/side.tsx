@@ -1,4 +1,4 @@
-/** The column at the side, with the button for adding files, the places, and the state of the drive. */
+/** The drive's sidebar. */
 import { useState } from 'react'
 import { SecondMachine } from '../pages/second-machine'
 import { mayChange, person, seesEverything } from '../state/person'
@@ -22,7 +22,10 @@ interface SideProps {
   onNewFolder(): void
 }
 
-/** The state that the logo shows. A single machine is no reason for a warning, but an offline member is. */
+/**
+ * Returns the state for the logo. It warns about an offline member or unreadable files, but not
+ * about having only one machine.
+ */
 function markOf({ status, cluster }: System): MarkState {
   if ((status.health?.failuresTolerated ?? 0) < 0) return 'away'
   const { members = [] } = cluster
@@ -39,6 +42,10 @@ const PLACES = [
   ['trash', 'Trash', 'trash'],
 ] as const
 
+/**
+ * Renders the sidebar, with the "Add" button, the navigation, the folder tree and the drive's
+ * status.
+ */
 export function Side({ folder, onNewFolder }: SideProps) {
   const known = useStore(system)
   const shown = useStore(page)
@@ -108,7 +115,7 @@ export function Side({ folder, onNewFolder }: SideProps) {
   )
 }
 
-/** The most important sentence, and the space on the disks of this node. */
+/** Shows the drive's health summary and the free space on this node's disks. */
 function State({ system: { status, cluster, lacking } }: { system: System }) {
   const [isAdding, setAdding] = useState(false)
   const hasNodes = seesEverything(useStore(person))

@@ -1,4 +1,4 @@
-/** The order of a list, and the header that changes it. */
+/** Sorting of the file list, and the column headers that control it. */
 import type { Entry } from '../api/drive'
 import { Icon } from '../ui/icons'
 
@@ -13,14 +13,15 @@ const COLUMNS: { by: Sorting['by']; title: string; className: string }[] = [
   { by: 'sizeBytes', title: 'Size', className: 'size' },
 ]
 
-/** `Photo 2` comes before `Photo 10`. */
+/** Collator for natural sort order, in which `Photo 2` comes before `Photo 10`. */
 const names = new Intl.Collator('en', { numeric: true, sensitivity: 'base' })
 
+/** Compares two entries by name in natural order, ignoring case and accents. */
 export function byName(a: Entry, b: Entry): number {
   return names.compare(a.name, b.name)
 }
 
-/** Folders come first in every order. */
+/** Returns a sorted copy of the entries. Folders always come first. */
 export function sortEntries(entries: readonly Entry[], { by, isDescending }: Sorting): Entry[] {
   const sign = isDescending ? -1 : 1
   return [...entries].sort((a, b) => {
@@ -36,6 +37,7 @@ interface ListHeaderProps {
   onSort(sorting: Sorting): void
 }
 
+/** Renders the column headers. Clicking one sorts by that column, or reverses the order. */
 export function ListHeader({ sorting, onSort }: ListHeaderProps) {
   return (
     <div className="columns" role="toolbar" aria-label="Order">

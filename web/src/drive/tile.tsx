@@ -1,4 +1,4 @@
-/** One entry of the grid. Of a photo, only the picture is shown. */
+/** The content of a tile in the grid view. */
 import { useContext } from 'react'
 import type { Entry } from '../api/drive'
 import { PlayMark } from '../preview/play-mark'
@@ -8,6 +8,7 @@ import { Name } from './name'
 import { PublicMark, useIsPublic } from './public-access'
 import { Glyph, RenameField, RenamingContext } from './row'
 
+/** Renders an entry as its thumbnail or, if it has none, as an icon with its name. */
 export function Tile({ entry }: { entry: Entry }) {
   const renaming = useContext(RenamingContext)
   const picture = useThumbnail(entry)

@@ -1,4 +1,4 @@
-/** Shows one message at a time. It waits under the pointer and while it has the focus. */
+/** Displays toasts, one at a time. */
 import { useEffect, useState } from 'react'
 import { useStore } from '../state/store'
 import { endToast, type Toast, toast } from '../state/toasts'
@@ -7,6 +7,10 @@ import { Bar } from '../ui/blocks'
 const SHOWN_MS = 10_000
 const STEP_MS = 500
 
+/**
+ * Shows the current toast for ten seconds. The countdown pauses while the toast is hovered or
+ * focused.
+ */
 export function ToastRegion() {
   const current = useStore(toast)
   return (

@@ -1,42 +1,54 @@
-/** Adds to photos and videos the time at which they were taken. */
+/** Loads the capture times of photos and videos. */
 import { useEffect, useMemo, useRef, useState } from 'react'
 import type { Entry } from '../api/drive'
 import { captureTimes } from '../api/pictures'
 import { isPhotoOrVideo } from '../preview/kinds'
 
-/** Time zones differ by up to 26 hours. A time further in the future comes from a wrong clock. */
+/**
+ * Maximum distance into the future of a plausible capture time. Time zones differ by up to 26
+ * hours, so anything later comes from a wrong clock.
+ */
 const AHEAD_MS_MAX = 26 * 3_600_000
-/** The longest time for which photos of a folder that has just opened are hidden, because their days are not known yet. */
+/**
+ * Maximum time for which the photos in a newly opened folder stay hidden while their capture times
+ * load.
+ */
 const HIDDEN_MS_MAX = 5_000
-/** Tiles must not change their places all the time. */
+/**
+ * Interval at which the grid is re-sorted while times arrive, so that tiles don't move constantly.
+ */
 const SORT_EVERY_MS = 3_000
 const RETRY_MS = 60_000
 
-/** By CID. NaN: the file has no time. */
+/** Cache of capture times, keyed by CID. NaN means that the file has no capture time. */
 const known = new Map<string, number>()
 
 const lacksTime = (entry: Entry) =>
   entry.cid !== '' && !known.has(entry.cid) && isPhotoOrVideo(entry)
 
 interface Source {
-  /** The folder whose listing the entries are. Undefined for other lists, such as search results. */
+  /**
+   * The folder that the entries were listed from. Undefined for other lists, such as search
+   * results.
+   */
   folder: string | undefined
-  /** False while more entries are arriving. */
+  /** False while more entries are still loading. */
   isComplete: boolean
-  /** Whether the entries are shown by day. */
+  /** Whether capture times are needed, which is the case when the entries are grouped by day. */
   isWanted: boolean
 }
 
 /**
- * Returns the entries with their `takenAt`. When a folder opens, photos appear only once their time is known, so that they
- * don't jump. If that takes long, they appear under the time of their file, and are sorted again as times arrive.
+ * Returns the entries with `takenAt` filled in. When a folder opens, each photo stays hidden until
+ * its capture time is known, so that tiles don't jump. If that takes too long, photos appear under
+ * their modification time and are re-sorted as capture times arrive.
  */
 export function useCaptureTimes(
   entries: readonly Entry[],
   { folder, isComplete, isWanted }: Source,
 ): readonly Entry[] {
   const [knownCount, setKnownCount] = useState(known.size)
-  /** The folder whose photos are all shown. */
+  /** The folder in which photos are no longer hidden while their times load. */
   const [revealed, setRevealed] = useState<string>()
   // biome-ignore lint/correctness/useExhaustiveDependencies: the limit applies to the listing, and again to the times
   useEffect(() => {
@@ -49,7 +61,8 @@ export function useCaptureTimes(
   }, [folder, isComplete, isWanted])
   const latest = useRef(entries)
   const wake = useRef<() => void>(undefined)
-  // A new listing doesn't restart a running request, because a folder may change faster than its times arrive.
+  // A new listing doesn't restart a running request, because a folder may change faster than its
+  // times load.
   useEffect(() => {
     if (!isComplete || !isWanted) return
     const reading = new AbortController()
@@ -61,16 +74,16 @@ export function useCaptureTimes(
       if (isReading || unknown.length === 0) return
       clearTimeout(retry)
       isReading = true
-      // The top of the grid comes first.
+      // Request the newest photos first, because they are at the top of the grid.
       unknown.sort((a, b) => b.changedAt - a.changedAt)
       const sorting = setInterval(() => setKnownCount(known.size), SORT_EVERY_MS)
       try {
         for await (const times of captureTimes(unknown, { folder, signal: reading.signal })) {
-          // A time without a zone is parsed as local time, so the day is the same as on the camera.
+          // A time without a zone is parsed as local time, so the day matches the camera's.
           for (const [cid, time] of Object.entries(times)) known.set(cid, Date.parse(time))
         }
       } catch {
-        // Until the next attempt, the remaining photos stay at the time of their file.
+        // The remaining photos keep their modification times until the next retry.
       }
       isReading = false
       clearInterval(sorting)

@@ -1,4 +1,4 @@
-/** Keys that work wherever the focus is, except in fields. */
+/** Global keyboard shortcuts, which work everywhere except in text fields and menus. */
 import { useEffect, useRef } from 'react'
 import { setInteractionModality } from 'react-aria/useFocusVisible'
 import { type Entry, parentOf } from '../api/drive'
@@ -11,19 +11,22 @@ import { type Command, matchesKeys } from './commands'
 interface KeysInit {
   commands: readonly Command[]
   chosen: readonly Entry[]
-  /** True while a dialog or a field has the keyboard focus. */
+  /** Disables the shortcuts, for example while a dialog or a text field has the focus. */
   isOff: boolean
   onPreview(entry: Entry): void
   onHelp(): void
 }
 
 /**
- * The list selects an entry when the beginning of its name is typed. For this long after a key, a space is
- * part of the name.
+ * Type-ahead timeout. For this long after a key press, a space counts as part of the name being
+ * typed rather than as a shortcut.
  */
 const TYPING_MS = 1000
 
-/** Commands whose keys are handled elsewhere: by the list, and by the event of the browser for pasting. */
+/**
+ * Commands whose shortcuts are handled elsewhere: `open` by the list, and `paste` by the browser's
+ * paste event.
+ */
 const OTHERS = new Set(['open', 'paste'])
 
 function isField(target: EventTarget | null): boolean {
@@ -32,18 +35,26 @@ function isField(target: EventTarget | null): boolean {
 
 const MOVES = new Set(['ArrowDown', 'ArrowUp', 'Home', 'End', 'PageDown', 'PageUp'])
 
-/** After a click beside the list, keys that move in it still work. @returns whether the key was one of them */
+/**
+ * Moves the focus to the list on a navigation or type-ahead key, so that these keys still work
+ * after a click outside the list.
+ *
+ * @returns whether the key was handled
+ */
 function enterList(event: KeyboardEvent): boolean {
   const isLetter = /^[\p{L}\p{N}]$/u.test(event.key)
   if (event.ctrlKey || event.metaKey || event.altKey) return false
   if (!MOVES.has(event.key) && !isLetter) return false
   document.querySelector<HTMLElement>('.list')?.focus()
-  // The first arrow only goes to the list, but the first letter counts.
+  // The first arrow key only focuses the list, but a letter is replayed for type-ahead.
   if (isLetter) document.activeElement?.dispatchEvent(new KeyboardEvent(event.type, event))
   event.preventDefault()
   return true
 }
 
+/**
+ * Installs the drive's global keyboard shortcuts and paste handler while the component is mounted.
+ */
 export function useKeys(init: KeysInit): void {
   const latest = useRef(init)
   latest.current = init
@@ -74,7 +85,8 @@ export function useKeys(init: KeysInit): void {
       else if (matchesKeys(event, 'Backspace') && place.value !== '/') {
         openFolder(parentOf(place.value))
       } else return
-      // React Aria doesn't see this key. Without this, the next folder would get no keyboard focus.
+      // React Aria doesn't see this key press, so set the modality here. Otherwise the next folder
+      // wouldn't get the keyboard focus.
       setInteractionModality('keyboard')
       event.preventDefault()
       event.stopPropagation()
@@ -85,7 +97,7 @@ export function useKeys(init: KeysInit): void {
       if (files.length > 0) uploadFiles(files, place.value)
       else if (clipboard.value.paths.size > 0) paste(place.value)
     }
-    // Runs before the list, which would use the space bar to select.
+    // Listen in the capture phase, because the list would use the space bar for selection.
     addEventListener('keydown', onKey, { capture: true })
     addEventListener('paste', onPaste)
     return () => {

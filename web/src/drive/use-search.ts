@@ -1,15 +1,18 @@
-/** Finds entries by their names and folders, also in the folders below. */
+/** Searches a folder and its subfolders by name and path. */
 import { useEffect, useMemo, useState } from 'react'
 import { searchMatcher } from '../../../src/base/name-matcher'
 import { type Entry, parentOf, searchPaths } from '../api/drive'
 import type { ApiError } from '../api/rpc'
 
-/** The search is sent to the node after a pause of this length in typing. */
+/** Debounce delay between the last keystroke and sending the search to the node. */
 const PAUSE_MS = 150
 
 /**
- * @param entries the entries of the folder, which are searched without the node
- * @returns all of them while nothing is searched for. With `error`, the folders below were not searched
+ * Filters the folder's own entries locally, and adds the node's matches from subfolders.
+ *
+ * @param entries the folder's direct entries
+ * @returns the matches, or all entries if `text` is blank. If `error` is set, the subfolders could
+ *   not be searched
  */
 export function useSearch(
   folder: string,
@@ -30,7 +33,7 @@ export function useSearch(
     const timer = setTimeout(() => {
       searchPaths(folder, text, { signal: searching.signal })
         .then(setBelow)
-        // On an error, the results from the folder itself stay.
+        // On an error, keep showing the matches from the folder itself.
         .catch((thrown) => searching.signal.aborted || setError(thrown))
     }, PAUSE_MS)
     return () => {

@@ -1,4 +1,4 @@
-/** Earlier versions of a file, in the details. */
+/** The version history section of the details pane. */
 import { useEffect, useState } from 'react'
 import type { Entry } from '../api/drive'
 import { listVersions, type PastVersion } from '../api/versions'
@@ -9,16 +9,17 @@ import { formatBytes, formatExactTime, formatTimeInSentence } from '../ui/format
 import { Icon } from '../ui/icons'
 import { useByline } from '../ui/use-byline'
 
-/** Number of versions that are listed at first, and that each click adds. */
+/** Number of versions shown initially, and added by each click on "Show older versions". */
 const PAGE = 20
 
 interface VersionsProps {
   entry: Entry
-  /** Who has made the current version. */
+  /** Text that says who wrote the current version, such as `by mira`. */
   byline: string
   onOpen(entry: Entry): void
 }
 
+/** Lists a file's earlier versions, with buttons to view, download and restore each one. */
 export function Versions({ entry, byline, onOpen }: VersionsProps) {
   const { path } = entry
   const [shown, setShown] = useState(PAGE)
@@ -27,7 +28,7 @@ export function Versions({ entry, byline, onOpen }: VersionsProps) {
     const reading = new AbortController()
     listVersions(path, { signal: reading.signal })
       .then(setVersions)
-      // The entry was removed or renamed meanwhile; the list shows that.
+      // The entry was deleted or renamed in the meantime, which the file list will show.
       .catch(() => {})
     return () => reading.abort()
   }, [path])

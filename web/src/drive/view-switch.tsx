@@ -5,6 +5,7 @@ interface ViewSwitchProps {
   onChange(isGrid: boolean): void
 }
 
+/** Renders the toggle between the list and grid views. */
 export function ViewSwitch({ isGrid, onChange }: ViewSwitchProps) {
   return (
     <fieldset className="seg" aria-label="View">

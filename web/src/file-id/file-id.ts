@@ -1,6 +1,7 @@
 /**
- * Returns the CID that the drive gives to a file, or undefined if it can't be read. An uploaded file gets another one
- * if the upload was interrupted.
+ * Computes, in a worker thread, the CID that the drive would assign to a file. Returns undefined if
+ * the file can't be read or the signal is aborted. A file whose upload was interrupted ends up with
+ * a different CID.
  */
 export function fileIdOf(file: File, signal: AbortSignal): Promise<string | undefined> {
   return new Promise((resolve) => {

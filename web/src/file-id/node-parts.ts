@@ -1,9 +1,18 @@
-/** What the node's code for CIDs needs of Node.js. The build puts it in the place of `node:crypto` and the like. */
+/**
+ * Browser shims for the Node.js APIs that the node's CID code imports. The build substitutes this
+ * module for `node:crypto` and other built-in modules.
+ */
 import { sha256 } from '@noble/hashes/sha2.js'
 
+/** Creates an incremental SHA-256 hasher, in place of `crypto.createHash`. */
 export const createHash = () => sha256.create()
+/**
+ * Returns the SHA-256 digest of `bytes`, in place of `crypto.hash`. The algorithm argument is
+ * ignored.
+ */
 export const hash = (_algorithm: string, bytes: Uint8Array) => sha256(bytes)
 
+/** Returns whether `bytes` is valid UTF-8, in place of `buffer.isUtf8`. */
 export function isUtf8(bytes: Uint8Array): boolean {
   try {
     new TextDecoder('utf-8', { fatal: true }).decode(bytes)
@@ -13,31 +22,31 @@ export function isUtf8(bytes: Uint8Array): boolean {
   }
 }
 
-/** Limits a warning that only Node.js gives. */
+/** Does nothing, because the listener limit that it configures exists only in Node.js. */
 export function setMaxListeners(): void {}
 
-/** Only imported, for a native checksum that CIDs don't use. */
+/** Always throws. The shared code imports it to load a native checksum, which CIDs don't use. */
 export function createRequire(): never {
   throw new TypeError('native packages cannot be loaded in a browser')
 }
 
-/** Only imported, for the memory budget of a node. */
+/** Unused stub. The shared code imports it to calculate a node's memory budget. */
 export const totalmem = () => 0
 
-/** Only imported, for syncing folders. */
+/** Unused stub. The shared code imports it to sync directories to disk. */
 export const promises = {}
 
-/** Only imported, for watching a file that is written. */
+/** Unused stubs. The shared code imports them to watch a file that is being written. */
 export const fstatSync = undefined
 export const lstatSync = undefined
 
-/** Only imported, for measuring a file system. */
+/** Unused stub. The shared code imports it to measure a file system. */
 export const statfsSync = undefined
 
-/** Only imported, for looking at other processes. */
+/** Unused stub. The shared code imports it to inspect other processes. */
 export const readFileSync = undefined
 
-/** Only imported, for the small files of a data directory. */
+/** Unused stubs. The shared code imports them to manage the small files in a data directory. */
 export const existsSync = undefined
 export const rmSync = undefined
 export const dirname = undefined
@@ -45,7 +54,7 @@ export const join = undefined
 export const isAbsolute = undefined
 export const resolve = undefined
 
-/** Only imported, for renaming files. */
+/** Unused stubs. The shared code imports them to rename files. */
 export const basename = undefined
 export const sep = undefined
 export const promisify = undefined

@@ -1,15 +1,18 @@
 /**
- * Computes the CID that the drive gives to a file, in a thread of its own. The code is that of the node, so both
- * always agree.
+ * Web worker that computes the CID that the drive would assign to a file. It runs the node's own
+ * code, so the two results always match.
  */
 import { sha256 as hasher } from '@noble/hashes/sha2.js'
 import { FileTreeBuilder } from '../../../src/content/builders'
 import { AUTO_CHUNKING, chunkSizeAt } from '../../../src/content/chunking'
 import { formatCid } from '../../../src/content/cid'
 
-/** Browsers hash a chunk at once much faster than scripts do. They can't hash a whole file piece by piece. */
+/**
+ * Hashes one chunk with Web Crypto, which is much faster than JavaScript. Web Crypto has no
+ * incremental API, so it can't be used for the whole-file hash.
+ */
 async function digestOf(bytes: Uint8Array<ArrayBuffer>): Promise<Uint8Array> {
-  // Missing without TLS, except on the same machine.
+  // Web Crypto is unavailable without TLS, except on localhost.
   if (crypto.subtle === undefined) return hasher(bytes)
   return new Uint8Array(await crypto.subtle.digest('SHA-256', bytes))
 }
@@ -31,7 +34,7 @@ async function cidOf(file: File): Promise<string> {
 addEventListener('message', ({ data: file }: MessageEvent<File>) => {
   cidOf(file).then(
     (cid) => postMessage(cid),
-    // The file was changed or removed meanwhile.
+    // The file was modified or deleted in the meantime.
     () => postMessage(undefined),
   )
 })

@@ -1,4 +1,4 @@
-/** The password, passkeys, logins and tokens of the person who has logged in. */
+/** The account page. */
 import { type ComponentProps, type FormEvent, type ReactNode, useState } from 'react'
 import {
   type AccountFacts,
@@ -22,6 +22,7 @@ import { formatExactTime, formatTime } from '../ui/format'
 import { Icon } from '../ui/icons'
 import { CreateOwnerAccount } from './owner-account'
 
+/** Lets the logged-in user manage their password, passkeys, sessions and tokens. */
 export function Account() {
   const { user } = useStore(person)
   const { value, error, read } = useAnswer(
@@ -69,7 +70,7 @@ export function Account() {
   )
 }
 
-/** Shows the toast and reads the page again when the change is done. */
+/** Waits for a change to complete, then shows the toast and reloads the page's data. */
 type After = (change: Promise<unknown>, toast: string) => void
 
 function Password({
@@ -113,7 +114,7 @@ function Password({
       <h2>Password</h2>
       <p className="muted">A new password ends your other logins and removes your passkeys.</p>
       <form onSubmit={submit}>
-        {/* Password managers need the name. */}
+        {/* Password managers need a user name field. */}
         <input hidden readOnly autoComplete="username" value={user} />
         <label>
           <span className="caption">Old password</span>
@@ -262,7 +263,7 @@ interface LineProps {
   icon: ComponentProps<typeof Icon>['name']
   name: string
   timeMs: number
-  /** The text of the button. */
+  /** Label of the action button. */
   action: string
   onAction(): void
   children: ReactNode

@@ -1,4 +1,4 @@
-/** Asks the person whether an app that has opened this page may use the drive. */
+/** The consent page that an app opens to request access to the drive. */
 import { type FormEvent, useState } from 'react'
 import { addAppDevice, forgetAppTicket, showAppLogin } from '../api/devices'
 import { person } from '../state/person'
@@ -7,6 +7,9 @@ import { useAnswer } from '../state/use-answer'
 import { Mark } from '../ui/mark'
 import { DeviceFields, wantedIn } from './device-fields'
 
+/**
+ * Asks the user to approve the app behind a login ticket, and registers it as a device if they do.
+ */
 export function AppLogin({ ticket }: { ticket: string }) {
   const { value: asker, error } = useAnswer((signal) => showAppLogin(ticket, { signal }), ticket)
   const { user } = useStore(person)
@@ -90,7 +93,10 @@ function Outcome({ title, text }: { title: string; text: string }) {
   )
 }
 
-/** `Google Pixel 8 (Android)` → `Google-Pixel-8`. Older apps don't name their device. */
+/**
+ * Derives a device name from an app's user agent: `Google Pixel 8 (Android)` becomes
+ * `Google-Pixel-8`. Older apps don't include the device's name.
+ */
 function nameFor(app: string): string {
   const name = app.startsWith('Mozilla/') ? /\((\w+)/.exec(app)?.[1] : app.split('(')[0]
   return (

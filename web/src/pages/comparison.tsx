@@ -1,4 +1,7 @@
-/** The versions of a conflict side by side. They stay as they were read, so that nobody chooses what they haven't seen. */
+/**
+ * Shows the versions of a conflicting file side by side. They are not refreshed in the background,
+ * so the user never chooses a version that they haven't seen.
+ */
 import { type ReactNode, useState } from 'react'
 import { Dialog } from 'react-aria-components/Dialog'
 import { Modal, ModalOverlay } from 'react-aria-components/Modal'
@@ -22,11 +25,11 @@ import { Icon } from '../ui/icons'
 import { useByline } from '../ui/use-byline'
 
 interface Side extends Details {
-  /** Missing unless it is a text that could be read. */
+  /** The file's lines. Undefined unless it is a text file that could be read. */
   lines?: string[] | undefined
 }
 
-/** A browser needs too much time and memory for larger pictures. */
+/** Maximum size of an image to preview. Larger images take a browser too much time and memory. */
 const PICTURE_BYTES_MAX = 40_000_000
 
 async function withLines(side: Details, signal: AbortSignal): Promise<Side> {
@@ -37,6 +40,7 @@ async function withLines(side: Details, signal: AbortSignal): Promise<Side> {
   return { ...side, lines: text?.includes('\0') ? undefined : text?.split('\n') }
 }
 
+/** Shows a dialog in which the user compares a conflict's versions and keeps one or all of them. */
 export function Comparison({ conflict, onClose }: { conflict: Conflict; onClose(): void }) {
   const { path } = conflict
   const readAll = async (signal: AbortSignal) =>
@@ -108,7 +112,10 @@ export function Comparison({ conflict, onClose }: { conflict: Conflict; onClose(
   )
 }
 
-/** Sync cuts the name of a copy to 255 bytes, at the start of a character. */
+/**
+ * Minimum length, in bytes, of a conflict copy's name that may have been truncated. Sync truncates
+ * names to 255 bytes, at a character boundary.
+ */
 const SHORTENED_BYTES_MIN = 252
 
 function withoutOriginal(copyName: string): string {
@@ -137,7 +144,7 @@ function summaryOf(path: string, sides: readonly Side[], maySettle: boolean): st
 interface VersionProps {
   side: Side
   sides: readonly Side[]
-  /** Of the original. */
+  /** Path of the original file. */
   path: string
   children: ReactNode
 }

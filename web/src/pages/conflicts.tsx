@@ -1,4 +1,4 @@
-/** The files of which sync has kept several versions. */
+/** The Conflicts page. */
 import { useEffect, useEffectEvent, useState } from 'react'
 import { parseConflictName } from '../../../src/base/conflict-names'
 import { parentOf } from '../api/drive'
@@ -12,10 +12,11 @@ import { formatTimeInSentence } from '../ui/format'
 import { Icon } from '../ui/icons'
 import { Comparison } from './comparison'
 
+/** Lists the files for which sync has kept several versions, and opens a comparison for each. */
 export default function Conflicts() {
   const { value: conflicts, error, read } = useAnswer(findConflicts, '')
   const [compared, setCompared] = useState<Conflict>()
-  // The listing of `/` is read again after every change.
+  // The listing of `/` is refreshed after every change, so it serves as a change signal.
   const top = useStore(folderStore('/'))
   const readAgain = useEffectEvent(read)
   // biome-ignore lint/correctness/useExhaustiveDependencies: see above

@@ -1,10 +1,11 @@
-/** The fields of a form that adds a device: its name, its person and its rights. */
+/** Form fields shared by the dialogs that add a device. */
 import { listUsers } from '../api/people'
 import { person, useIsAdmin } from '../state/person'
 import { useStore } from '../state/store'
 import { useAnswer } from '../state/use-answer'
 import { foldersIn } from '../ui/folder-list'
 
+/** Renders the fields for a new device's name, owner and permissions. */
 export function DeviceFields({ name = '' }: { name?: string }) {
   const own = useStore(person)
   const isAdmin = useIsAdmin()
@@ -47,6 +48,7 @@ export function DeviceFields({ name = '' }: { name?: string }) {
   )
 }
 
+/** Reads the new device's settings from a form that contains {@link DeviceFields}. */
 export function wantedIn(form: HTMLFormElement) {
   const fields = new FormData(form)
   const text = (name: string) => `${fields.get(name) ?? ''}`.trim()

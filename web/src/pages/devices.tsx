@@ -1,4 +1,4 @@
-/** The computers and phones that use the drive without being members: their state, and how another one joins. */
+/** The Devices page, for computers and phones that use the drive without being cluster members. */
 import { type FormEvent, useState } from 'react'
 import { formOfNewMachine, needsClone } from '../../../src/base/command-form'
 import { removeToken } from '../api/account'
@@ -28,7 +28,7 @@ import { DeviceFields, wantedIn } from './device-fields'
 
 const READ_EVERY_MS = 3_000
 
-/** The words and the icon for the state of a device or of one of its folders. */
+/** Label and icon for each state of a device or of one of its synced folders. */
 const STATES: Record<string, readonly [text: string, icon: string]> = {
   invited: ['Invited', 'clock'],
   offline: ['Offline', 'power'],
@@ -41,6 +41,7 @@ const STATES: Record<string, readonly [text: string, icon: string]> = {
   asking: ['Needs your answer', 'alert'],
 }
 
+/** Lists the devices with their sync status, and lets the user add and remove devices. */
 export function Devices() {
   const ask = (signal: AbortSignal) => listDevices({ signal })
   const { value: devices, error, read } = useAnswer(ask, '', READ_EVERY_MS)
@@ -141,7 +142,11 @@ function contactOf({ state, lastContactMs, expiresAtMs }: Device): string {
   return `Last contact: ${formatTimeInSentence(lastContactMs)}`
 }
 
-/** @param isPast true if the device is offline, so that its report may be out of date */
+/**
+ * Shows the status of one of a device's synced folders.
+ *
+ * @param isPast true if the device is offline, so its last report may be stale
+ */
 function PairLine({ pair, isPast }: { pair: Device['pairs'][number]; isPast: boolean }) {
   const { path, state, files, pending, conflicts, problems, message } = pair
   const [text = state] = STATES[state] ?? []
@@ -173,7 +178,10 @@ function PairLine({ pair, isPast }: { pair: Device['pairs'][number]; isPast: boo
 function Invite({ devices, onInvited }: { devices: readonly Device[]; onInvited(): void }) {
   const [invitation, setInvitation] = useState<DeviceInvitation>()
   const [app, setApp] = useState<AppDevice>()
-  /** Set while a phone could not reach the drive. Its token is made only when its QR code can be shown. */
+  /**
+   * The pending request, while the drive is unreachable for phones. The token is created only once
+   * its QR code can be shown.
+   */
   const [waiting, setWaiting] = useState<{
     wanted: ReturnType<typeof wantedIn>
     address: Address
@@ -269,7 +277,7 @@ function AppSteps({ app, joinedName }: { app: AppDevice; joinedName: string | un
 
 interface StepsProps {
   invitation: DeviceInvitation
-  /** Set when the code has been used. */
+  /** Name of the device that joined, once the code has been used. */
   joinedName: string | undefined
 }
 

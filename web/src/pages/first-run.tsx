@@ -1,4 +1,4 @@
-/** The page for an empty drive: explains how to add files and a second machine. */
+/** The welcome page for a new, empty drive. */
 import { useRef } from 'react'
 import { useDrop } from 'react-aria/useDrop'
 import { ChooseFiles } from '../drive/choose-files'
@@ -16,6 +16,7 @@ interface FirstRunProps {
   onLeave(): void
 }
 
+/** Invites the user to upload their first files and to add a second machine. */
 export function FirstRun({ system: { status }, onLeave }: FirstRunProps) {
   return (
     <div className="first-run">

@@ -1,4 +1,4 @@
-/** A folder as it was at an earlier moment, and what has changed since then. Loaded only when needed. */
+/** The History page, which is loaded on demand. */
 import { Fragment, useCallback, useEffect, useMemo, useState } from 'react'
 import { type Change, type Entry, listFolderAt } from '../api/drive'
 import { type Block, changesSince, listBlocks, restoreAt, seal } from '../api/history'
@@ -23,7 +23,7 @@ interface HistoryProps {
   onOpen(entry: Entry): void
 }
 
-/** The folder in the block with this height. */
+/** A folder's state in the history block at `height`, and the changes made since. */
 interface Past {
   readonly height: number
   readonly entries: readonly Entry[]
@@ -31,7 +31,10 @@ interface Past {
   readonly error?: ApiError
 }
 
-/** Reads the folder as it was. What was shown before stays until then. */
+/**
+ * Loads a folder from the history block at `height`. Returns the previous result until the new one
+ * arrives.
+ */
 function usePast(folder: string, height: number | undefined): Past | undefined {
   const [past, setPast] = useState<Past>()
   useEffect(() => {
@@ -47,6 +50,10 @@ function usePast(folder: string, height: number | undefined): Past | undefined {
   return past
 }
 
+/**
+ * Shows a folder as it was at an earlier time and what has changed since, and lets the user restore
+ * from it.
+ */
 export default function History({ folder, onOpen }: HistoryProps) {
   const [blocks, setBlocks] = useState<readonly Block[]>()
   const [height, setHeight] = useState<number>()

@@ -1,4 +1,4 @@
-/** Shows the drive, or the first-run page while the drive is new and empty. */
+/** The top-level view for a logged-in user. */
 import { lazy, Suspense, useEffect, useState } from 'react'
 import { Drive } from '../drive/drive'
 import { ToastRegion } from '../drive/toast-region'
@@ -11,19 +11,24 @@ import { system, useSystem } from '../state/system'
 import { transfers } from '../state/transfers'
 import { FirstRun } from './first-run'
 
-/** Loaded only when it is opened. */
+/** The settings pages, which are loaded on demand. */
 const SystemPages = lazy(() => import('../system/system'))
 
+/**
+ * Shows the drive or the settings pages. Admins see the welcome page while the drive is new and
+ * empty.
+ */
 export function Home() {
   const top = useStore(folderStore('/'))
   const known = useStore(system)
   const hasTransfers = useStore(transfers).list.length > 0
-  // Settings may have been left open by somebody else on this device.
+  // Check access, because another user may have left the settings open in this browser.
   const mayOpenSystem = seesEverything(useStore(person))
   const isInSystem = useStore(systemPage) !== undefined && mayOpenSystem
   const isTop = useStore(place) === '/'
   const isAdmin = useIsAdmin()
-  // Once shown, the drive stays, even if its last file is deleted.
+  // Once the drive has been shown, don't return to the welcome page, even if the last file is
+  // deleted.
   const [isOpen, setOpen] = useState(false)
   useChanges()
   useSystem()
@@ -43,7 +48,7 @@ export function Home() {
         <SystemPages />
       </Suspense>
     )
-  // Setting up the drive is for admins.
+  // Only admins can set up the drive, so other users skip the welcome page.
   if (isOpen || isLeaving || !isAdmin) return <Drive />
   if (!top.isComplete || known === undefined) return null
   return (

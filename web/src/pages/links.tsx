@@ -1,4 +1,4 @@
-/** The links with which guests read or add files, and the public buckets. */
+/** The Links page. */
 import { useState } from 'react'
 import { type Link, listLinks, removeLink } from '../api/people'
 import { describeLink } from '../drive/link-box'
@@ -12,8 +12,9 @@ import { showToast } from '../state/toasts'
 import { useAnswer } from '../state/use-answer'
 import { Icon } from '../ui/icons'
 
+/** Lists guest links and public buckets, and lets the user change or revoke them. */
 export function Links() {
-  // Read again after a link was changed in its dialog.
+  // Reload the list whenever a link is changed in its dialog.
   const shown = useStore(shownLink)
   const key = shown === undefined ? '' : JSON.stringify(shown)
   const { value: links, error, read } = useAnswer((signal) => listLinks({ signal }), key)

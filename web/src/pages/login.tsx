@@ -1,4 +1,4 @@
-/** The page for browsers without a login. */
+/** The login page, and the page shown when the node is unreachable. */
 import { type FormEvent, useEffect, useState } from 'react'
 import { canUsePasskeys, openWithPasskey, PasskeyError } from '../api/passkeys'
 import { ApiError } from '../api/rpc'
@@ -10,11 +10,14 @@ import { Command } from '../ui/command'
 import { Mark } from '../ui/mark'
 
 interface LoginProps {
-  /** The person whose login has ended while the page was open. Empty for the owner of the node. */
+  /**
+   * The user whose session ended while the page was open. An empty string means the node's owner.
+   */
   endedFor?: string
   onLogin(): Promise<void>
 }
 
+/** Renders the login form, with password, passkey and OpenID options. */
 export function Login({ endedFor, onLogin }: LoginProps) {
   const [error, setError] = useState<string>()
   const [isBusy, setBusy] = useState(false)
@@ -99,12 +102,16 @@ export function Login({ endedFor, onLogin }: LoginProps) {
   )
 }
 
+/**
+ * Returns the message to show for a failed login. `whenWrong` is the message for incorrect
+ * credentials.
+ */
 export function loginError(thrown: unknown, whenWrong: string): string {
   const code = thrown instanceof ApiError ? thrown.code : ''
   if (code === 'unauthenticated') return whenWrong
   if (thrown instanceof PasskeyError) return thrown.message
   if (code === 'resource_exhausted') return 'Too many attempts. Wait a minute, then try again.'
-  // The node doesn't know the address of this page.
+  // The node doesn't recognize this page's origin.
   if (code === 'permission_denied')
     return `This drive refuses logins at ${location.origin}. Tell its owner.`
   if (code === 'unavailable')
@@ -112,7 +119,7 @@ export function loginError(thrown: unknown, whenWrong: string): string {
   return 'The node does not answer.'
 }
 
-/** Shown while the node can't be reached. */
+/** Renders the page shown when the node is not responding or, with `isCutOff`, has no quorum. */
 export function Away({ isCutOff = false }) {
   return (
     <main className="center">

@@ -1,4 +1,7 @@
-/** Offers an account to the owner of the node, who otherwise needs a command on its machine for each new browser. */
+/**
+ * Prompts the node's owner to create an account. Without one, the owner has to run a command on the
+ * node's machine for each new browser.
+ */
 import { useState } from 'react'
 import { listUsers, setUser } from '../api/people'
 import { ApiError } from '../api/rpc'
@@ -12,7 +15,10 @@ import { MessageBox } from '../ui/message-box'
 
 const isPostponed = new KeptStore('account-postponed', false)
 
-/** Shown to the owner while the drive has no administrator with a password. */
+/**
+ * Prompts the owner to create an account, unless an admin account exists or the prompt was
+ * dismissed.
+ */
 export function OwnerAccountNote() {
   const isOwner = useStore(person).user === ''
   return !useStore(isPostponed) && isOwner ? <Offer /> : null
@@ -37,7 +43,10 @@ function Offer() {
   )
 }
 
-/** A button that opens the form. This browser stays logged in as the owner, who may do more than an administrator. */
+/**
+ * Renders a button that opens the form for creating an admin account. This browser stays logged in
+ * as the owner, who has more privileges than an admin.
+ */
 export function CreateOwnerAccount({ onCreated }: { onCreated?(): void }) {
   const [isOpen, setOpen] = useState(false)
   const { isBusy, error, submit } = useAttempt()

@@ -1,4 +1,4 @@
-/** The questions of sync about mass changes, which a person answers once for all computers. */
+/** Prompts for mass changes that sync has held back. The user decides once, for all computers. */
 import { useState } from 'react'
 import { answerQuestion, listQuestions, type SyncQuestion } from '../api/devices'
 import { report } from '../state/actions'
@@ -11,10 +11,17 @@ import { formatTimeInSentence, plural } from '../ui/format'
 import { Icon } from '../ui/icons'
 import { MessageBox } from '../ui/message-box'
 
-/** On the page of the devices, people wait for a question to appear. */
+/**
+ * Polling interval on the Devices page. It is short because users there may be waiting for a
+ * prompt.
+ */
 const WATCHED_EVERY_MS = 3_000
 const READ_EVERY_MS = 30_000
 
+/**
+ * Shows a banner for each mass change that sync has held back, and a dialog to confirm or reject
+ * it.
+ */
 export function QuestionNotes() {
   const everyMs = useStore(page) === 'devices' ? WATCHED_EVERY_MS : READ_EVERY_MS
   const { value: questions = [], read } = useAnswer(
@@ -22,7 +29,7 @@ export function QuestionNotes() {
     '',
     everyMs,
   )
-  // It stays as it was opened, so that no change slips in just before the click.
+  // Freeze the question when it is opened, so that it can't change just before the user clicks.
   const [opened, setOpened] = useState<SyncQuestion>()
   const close = () => {
     setOpened(undefined)
@@ -136,7 +143,7 @@ function totalsOf({ places }: SyncQuestion) {
   return { removed: sum('removed'), replaced: sum('replaced') }
 }
 
-/** `remove 30 files and replace 1 file` */
+/** Describes pending changes, for example `remove 30 files and replace 1 file`. */
 function changesOf({ removed, replaced }: { removed: number; replaced: number }): string {
   const parts = [
     removed > 0 && `remove ${plural(removed, 'file')}`,
@@ -145,7 +152,10 @@ function changesOf({ removed, replaced }: { removed: number; replaced: number })
   return parts.filter(Boolean).join(' and ')
 }
 
-/** The device says whether a place is a folder, so the numbers decide too. */
+/**
+ * Returns the label for a changed path. `isFolder` is only the device's claim, so the file counts
+ * are checked too.
+ */
 function labelOf(place: SyncQuestion['places'][number]): string {
   if (place.isFolder || place.removed + place.replaced !== 1) return changesOf(place)
   return place.removed > 0 ? 'remove' : 'replace'

@@ -1,4 +1,4 @@
-/** Explains how another machine joins: with a command, or a QR code that contains it. */
+/** Instructions for adding a machine to the cluster. */
 
 import { lazy, Suspense, useState } from 'react'
 import { formOfNewMachine, needsClone } from '../../../src/base/command-form'
@@ -22,8 +22,12 @@ const QrCode = lazy(() => import('../ui/qr-code'))
 
 const LOOK_EVERY_MS = 2_000
 
+/**
+ * Guides the user through adding a machine. Creates an invitation, shows the join command as text
+ * and as a QR code, and waits for the machine to join.
+ */
 export function SecondMachine({ title = 'Add a second machine' }) {
-  // `before` has the peer ids of the members at the time of the invitation.
+  // `before` holds the peer ids of the members at the time the invitation was created.
   const [invitation, setInvitation] = useState<Invitation & { before: string[] }>()
   const invite = async () => {
     try {
@@ -135,7 +139,10 @@ interface OpenInvitationsProps {
   onEnded(id: string): void
 }
 
-/** Whoever has an invitation can become a member, so each one can be ended. */
+/**
+ * Lists the open invitations with a button to revoke each, because anyone who has one can join the
+ * cluster.
+ */
 function OpenInvitations({ shownId, onEnded }: OpenInvitationsProps) {
   const { value = [], read } = useAnswer((signal) => listInvitations({ signal }), shownId ?? '')
   const end = (id: string) =>

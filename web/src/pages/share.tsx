@@ -1,4 +1,4 @@
-/** What a guest with a link sees: the files of one folder, or a place for new files. */
+/** The page for guests with a link. It shows either the shared files or an upload area. */
 import { type FormEvent, useEffect, useRef, useState } from 'react'
 import { type Entry, namesOf, viewUrl } from '../api/drive'
 import { ApiError } from '../api/rpc'
@@ -32,7 +32,10 @@ interface Refusal {
   advice: string
 }
 
-/** Only a node that has asked its cluster answers `unauthenticated`. No other error means that the link has ended. */
+/**
+ * Returns the message for a link that failed to open. Only `unauthenticated` means that the link is
+ * no longer valid, because the node checks with its cluster before returning that code.
+ */
 function refusalOf(thrown: unknown): Refusal {
   const code = thrown instanceof ApiError ? thrown.code : ''
   const ask = 'Ask the person who gave you the link.'
@@ -43,7 +46,11 @@ function refusalOf(thrown: unknown): Refusal {
   return { title, advice: 'Keep the link, and try again later.' }
 }
 
-/** @param link the secret of the link */
+/**
+ * Renders the guest page for a link, and asks for the link's password first if it has one.
+ *
+ * @param link the link's secret
+ */
 export function Share({ link }: { link: string }) {
   const [folder, setFolder] = useState('')
   const [share, setShare] = useState<Shared & { folder: string }>()
@@ -166,7 +173,10 @@ export function Share({ link }: { link: string }) {
   )
 }
 
-/** The address has only the link. With this, Back leaves a folder, not the page. */
+/**
+ * Adds a browser history entry so that Back goes up one folder instead of leaving the page. The URL
+ * contains only the link, not the folder.
+ */
 function BackStep({ onBack }: { onBack(): void }) {
   useBackCloses(true, onBack)
   return null
@@ -200,7 +210,7 @@ function Tile({ entry, onOpen }: { entry: Entry; onOpen(): void }) {
   )
 }
 
-/** What the file looks like: a small picture, the beginning of a text, or an icon. */
+/** Previews a file as a thumbnail, the start of its text, or an icon. */
 function Picture({ entry, url }: { entry: Entry; url: string }) {
   const thumbnail = useThumbnail(entry)
   const kind = previewOf(entry)

@@ -1,4 +1,4 @@
-/** Compares a folder with its state in a block. */
+/** Compares a folder's current state with its state in a history block. */
 import type { Change, Entry } from '../api/drive'
 import { plural } from '../ui/format'
 
@@ -9,7 +9,7 @@ export interface Since {
 
 interface Past {
   readonly entries: readonly Entry[]
-  /** All changes of the drive since then. */
+  /** All changes made anywhere in the drive since the block. */
   readonly changes: readonly Change[]
 }
 
@@ -18,8 +18,11 @@ const DELETED: Since = { text: 'Deleted', isSame: false }
 const CHANGED: Since = { text: 'Changed', isSame: false }
 
 /**
- * @param now the entries that are in the folder today
- * @returns what has happened to an entry, and to all of them: `4 changed`, `1 deleted`
+ * Works out what has happened to a folder's entries since an earlier state.
+ *
+ * @param now the entries that are currently in the folder
+ * @returns `of`, which describes what happened to one entry, and `parts`, which are totals such as
+ *   `4 changed` and `1 deleted`
  */
 export function sinceThen({ entries, changes }: Past, now: readonly Entry[]) {
   const current = new Map(now.map((entry) => [entry.path, entry]))

@@ -1,4 +1,4 @@
-/** The moments of the history, as blocks over a line. The one that is shown can be dragged. */
+/** The timeline on the History page. */
 import { type KeyboardEvent, type PointerEvent, useMemo, useRef } from 'react'
 import type { Block } from '../api/history'
 import { formatTick, formatTime } from '../ui/format'
@@ -6,35 +6,41 @@ import { formatTick, formatTime } from '../ui/format'
 const MINUTE_MS = 60_000
 const HOUR_MS = 60 * MINUTE_MS
 const DAY_MS = 24 * HOUR_MS
-/** Distances between the labels. */
+/** Candidate intervals between axis labels. */
 const STEPS_MS = [
   ...[1, 5, 15, 30].map((count) => count * MINUTE_MS),
   ...[1, 3, 6, 12].map((count) => count * HOUR_MS),
   ...[1, 2, 7, 30].map((count) => count * DAY_MS),
 ]
-/** Labels beyond this part of the line are to the left of their place. */
+/**
+ * Labels beyond this fraction of the axis are drawn to the left of their tick, so that they stay
+ * visible.
+ */
 const EDGE_SHARE = 0.95
 const TICKS_MAX = 9
-/** Blocks in the same column lie on each other. */
+/** Number of columns in the timeline. Blocks that fall in the same column are stacked. */
 const COLUMNS = 60
 const STACK_MAX = 7
 
 interface TimelineProps {
-  /** The oldest first. */
+  /** The history blocks, oldest first. */
   blocks: readonly Block[]
-  /** Position of the block that is shown. */
+  /** Index of the selected block. */
   index: number
   onChange(index: number): void
 }
 
-/** Places the blocks on a line from 0 to 1, with some room at both ends. */
+/**
+ * Builds the time scale, which maps times to positions from 0 to 1 with some padding at both ends,
+ * and chooses its ticks.
+ */
 function scaleOf(blocks: readonly Block[]) {
   const first = blocks[0]!.time
   const length = Math.max(Date.now() - first, 10 * MINUTE_MS)
   const start = first - length * 0.03
   const end = first + length * 1.02
   const step = STEPS_MS.find((ms) => (end - start) / ms <= TICKS_MAX) ?? (end - start) / TICKS_MAX
-  // Labels stand at full hours and at midnight of this time zone.
+  // Align the labels to full hours and midnight in the local time zone.
   const offset = new Date(first).getTimezoneOffset() * MINUTE_MS
   const ticks: number[] = []
   for (let at = Math.ceil((start - offset) / step) * step + offset; at < end; at += step)
@@ -42,6 +48,10 @@ function scaleOf(blocks: readonly Block[]) {
   return { shareOf: (time: number) => (time - start) / (end - start), ticks, step }
 }
 
+/**
+ * Draws history blocks along a time axis, as a slider that selects a block by dragging or with the
+ * arrow keys.
+ */
 export function Timeline({ blocks, index, onChange }: TimelineProps) {
   const line = useRef<HTMLDivElement>(null)
   const { shareOf, ticks, step } = useMemo(() => scaleOf(blocks), [blocks])

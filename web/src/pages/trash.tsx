@@ -1,4 +1,4 @@
-/** The trash: deleted files and folders that can still be restored. */
+/** The Trash page. */
 import { useCallback, useEffect, useState } from 'react'
 import { parentOf } from '../api/drive'
 import { listQuotas } from '../api/quotas'
@@ -23,10 +23,11 @@ import { useByline } from '../ui/use-byline'
 
 const SHOWN_MAX = 500
 
+/** Lists deleted files and folders, and lets the user restore them or empty the trash. */
 export function Trash() {
   const [versions, setVersions] = useState<readonly PastVersion[]>()
   const [error, setError] = useState<string>()
-  /** Set while the page asks whether to empty the trash. */
+  /** Defined while the page is asking the user to confirm emptying the trash. */
   const [sealed, setSealed] = useState<SealedInTrash>()
   const read = useCallback((signal?: AbortSignal) => {
     listTrash(signal ? { signal } : {}).then(
@@ -37,7 +38,7 @@ export function Trash() {
       (thrown) => signal?.aborted || setError(readErrorOf(thrown)),
     )
   }, [])
-  // The listing of `/` is read again after every change. Then the trash may have changed too.
+  // The listing of `/` is refreshed after every change, and any change may affect the trash.
   const top = useStore(folderStore('/'))
   // biome-ignore lint/correctness/useExhaustiveDependencies: see above
   useEffect(() => {
@@ -97,7 +98,10 @@ export function Trash() {
   )
 }
 
-/** People who may use only some folders can empty their trash where it takes the room of a quota. */
+/**
+ * Shows quota usage to users who can't empty the whole trash, so that they can still empty the part
+ * that counts towards a quota.
+ */
 function OwnQuotas({ onChanged }: { onChanged(): void }) {
   const mayEmptyAll = mayChangeAll(useStore(person), '/')
   const { value: quotas = [], read } = useAnswer((signal) => listQuotas({ signal }), '')

@@ -1,4 +1,4 @@
-/** Explains how a device trusts the certificate of the drive. Shown without a login. */
+/** The page about trusting the drive's certificate. It is available without logging in. */
 import { Mark } from '../ui/mark'
 
 const STEPS = [
@@ -21,6 +21,7 @@ const STEPS = [
   ],
 ] as const
 
+/** Offers the drive's CA certificate for download, with installation steps for each platform. */
 export function Trust() {
   return (
     <main className="center">

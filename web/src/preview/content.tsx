@@ -1,4 +1,4 @@
-/** Shows the content of a file: in the details small, in the viewer large. */
+/** File previews for the details pane and the full-page viewer. */
 import { lazy, Suspense, useEffect, useState } from 'react'
 import { type Entry, viewUrl } from '../api/drive'
 import { missingDecoder, scaledUrl } from '../api/pictures'
@@ -15,10 +15,13 @@ const Markdown = lazy(() => import('./markdown'))
 interface ContentProps {
   entry: Entry
   isSmall?: boolean
-  /** Offered for a file that the browser can't show. */
+  /** Called when the user chooses to download a file that the browser can't display. */
   onDownload?(entries: [Entry]): void
 }
 
+/**
+ * Previews a file according to its type. `isSmall` selects the compact form for the details pane.
+ */
 export function Content({ entry, isSmall = false, onDownload = download }: ContentProps) {
   const kind = previewOf(entry)
   const url = viewUrl(entry)
@@ -38,7 +41,7 @@ export function Content({ entry, isSmall = false, onDownload = download }: Conte
       return isSmall || !navigator.pdfViewerEnabled ? (
         <NoPreview entry={entry} isSmall={isSmall} />
       ) : (
-        // The viewer of the browser reads these settings from the address.
+        // The browser's PDF viewer reads these options from the URL fragment.
         <iframe key={url} src={`${url}&navpanes=0`} title={entry.name} />
       )
     case 'markdown':
@@ -93,7 +96,8 @@ function Video({ entry, onDownload }: { entry: Entry; onDownload(): void }) {
       preload="metadata"
       aria-label={entry.name}
       onError={() => setProblem('unplayable')}
-      // Without a decoder for the picture, as often for HEVC, browsers play only the sound and report no error.
+      // Without a video decoder (common for HEVC), browsers play only the audio and report no
+      // error.
       onLoadedMetadata={({ currentTarget }) =>
         setProblem(currentTarget.videoWidth === 0 ? 'no-picture' : undefined)
       }
@@ -101,19 +105,22 @@ function Video({ entry, onDownload }: { entry: Entry; onDownload(): void }) {
   )
 }
 
-/** Of the common browsers, only Safari shows these itself. */
+/**
+ * Returns whether a file name has a HEIC extension. Safari is the only major browser that displays
+ * HEIC natively.
+ */
 const isHeic = ({ name }: Entry) => /\.(hei[cf]|hif)$/i.test(name)
 
 function Image({ entry, isSmall }: { entry: Entry; isSmall: boolean }) {
   const [failures, setFailures] = useState(0)
   const [loaded, setLoaded] = useState<string>()
   const scaled = isSmall ? thumbnailOf(entry) : isHeic(entry) && scaledUrl(entry, 'preview')
-  // The last one is for a HEIC with the name of a JPEG.
+  // Try each source in turn. The last one covers a HEIC file that is named like a JPEG.
   const src = [...new Set([scaled || viewUrl(entry), viewUrl(entry), scaledUrl(entry, 'preview')])][
     failures
   ]
   if (src === undefined) return <NoImage entry={entry} />
-  // The node needs seconds for the preview of a HEIC. The thumbnail is shown until then.
+  // The node takes seconds to generate a HEIC preview, so show the thumbnail until then.
   const placeholder = !isSmall && isHeic(entry) && loaded !== src && thumbnailOf(entry)
   return (
     <img
@@ -144,7 +151,7 @@ function NoImage({ entry }: { entry: Entry }) {
   )
 }
 
-/** The details show only the beginning. */
+/** Maximum number of characters of a text file to show in the details pane. */
 const SMALL_CHARACTERS = 1_500
 
 interface TextProps {

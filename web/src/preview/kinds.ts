@@ -5,11 +5,17 @@ import { kindOfFile } from '../ui/icons'
 
 export type PreviewKind = 'image' | 'video' | 'audio' | 'pdf' | 'markdown' | 'text'
 
-/** Larger texts are not shown: the browser would need too long. */
+/**
+ * Maximum size of a text file to preview. Larger files would take the browser too long to render.
+ */
 const TEXT_BYTES_MAX = 2_000_000
 
 const IMAGES = /\.(jpe?g|png|gif|webp|avif|hei[cf]|hif|svg|bmp|ico)$/i
 
+/**
+ * Returns the kind of preview to use for an entry, based on its name and size, or undefined if it
+ * can't be previewed.
+ */
 export function previewOf({
   kind,
   name,
@@ -25,18 +31,19 @@ export function previewOf({
   return isText || !/\.[^.]+$/.test(name) ? 'text' : undefined
 }
 
+/** Returns whether an entry is an image or a video, judging by its extension. */
 export function isPhotoOrVideo(entry: Entry): boolean {
   const kind = previewOf(entry)
   return kind === 'image' || kind === 'video'
 }
 
-/** The node makes thumbnails of these. */
+/** Image formats for which the node generates thumbnails. */
 const PHOTOS = /\.(jpe?g|png|webp|gif|hei[cf]|hif)$/i
 const PHOTO_BYTES_MAX = 40_000_000
-/** Other pictures are shown as they are, if they are not larger. */
+/** Maximum size of an image that is used as its own thumbnail when the node can't generate one. */
 const PICTURE_BYTES_MAX = 1_000_000
 
-/** @returns the address of a small picture of the file */
+/** Returns the URL of a thumbnail for an image or video, or undefined if there is none. */
 export function thumbnailOf(entry: Entry): string | undefined {
   const { name, sizeBytes } = entry
   if (previewOf(entry) === 'video') return scaledUrl(entry, 'thumbnail')

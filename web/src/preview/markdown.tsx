@@ -1,10 +1,12 @@
 /**
- * Shows Markdown. The text becomes elements of React, never HTML, so a file can't bring its own
- * scripts or styles into the page. HTML in it is shown as text. Loaded only when it is needed.
+ * Markdown preview, loaded on demand. The text is converted to React elements, never to an HTML
+ * string, so a file can't inject scripts or styles into the page. Embedded HTML is displayed as
+ * plain text.
  */
 import { lexer, type MarkedToken, type Token, type Tokens } from 'marked'
 import { createElement, Fragment, type ReactNode } from 'react'
 
+/** Renders Markdown safely, without raw HTML or remote images. */
 export default function Markdown({ text }: { text: string }) {
   return <article className="markdown">{all(lexer(text))}</article>
 }
@@ -17,7 +19,7 @@ function all(tokens: readonly Token[] = []): ReactNode {
 function one(token: MarkedToken): ReactNode {
   switch (token.type) {
     case 'heading':
-      // The page has the name of the file as its heading.
+      // Demote headings by one level, because the file's name is the top-level heading.
       return createElement(`h${Math.min(token.depth + 1, 6)}`, {}, all(token.tokens))
     case 'paragraph':
       return <p>{all(token.tokens)}</p>
@@ -44,7 +46,7 @@ function one(token: MarkedToken): ReactNode {
     case 'link':
       return <Link href={token.href}>{all(token.tokens)}</Link>
     case 'image':
-      // Pictures from other servers are not loaded, because the request would reveal who reads the file.
+      // Don't load remote images, because the request would reveal who is reading the file.
       return <em>{token.text || 'picture'}</em>
     case 'text':
       return 'tokens' in token && token.tokens ? all(token.tokens) : withoutEntities(token.text)
@@ -59,7 +61,7 @@ function one(token: MarkedToken): ReactNode {
   }
 }
 
-/** Names of characters in HTML, as Markdown allows them: `&amp;`. */
+/** Decodes the most common HTML entities that Markdown allows, such as `&amp;`. */
 function withoutEntities(text: string): string {
   const names: Record<string, string> = { amp: '&', lt: '<', gt: '>', quot: '"', nbsp: '\u00a0' }
   return text.replace(/&(amp|lt|gt|quot|nbsp);/g, (_, name) => names[name]!)

@@ -1,13 +1,15 @@
-/** A text in which the lines that another version lacks are marked. It opens at the first of them. */
+/** A simple line-based comparison of text files. */
 
-/** Each line is an element, and a browser needs too long for more. */
+/**
+ * Maximum number of lines to show. Each line is a DOM element, and more would render too slowly.
+ */
 const LINES_MAX = 3_000
-/** Lines that a long text shows above the first marked one. */
+/** Number of context lines shown above the first highlighted line when a long text is truncated. */
 const LINES_ABOVE = 100
 
 interface MarkedTextProps {
   lines: readonly string[]
-  /** The lines of each other version. */
+  /** The lines of each of the other versions. */
   others: readonly (readonly string[])[]
 }
 
@@ -16,6 +18,10 @@ function showFirstMark(text: HTMLElement | null): void {
   if (text && mark) text.scrollTop = mark.offsetTop - text.clientHeight / 3
 }
 
+/**
+ * Shows a text, highlights the lines that are missing from another version, and scrolls to the
+ * first highlight.
+ */
 export function MarkedText({ lines, others }: MarkedTextProps) {
   const sets = others.map((other) => new Set(other))
   const isMarked = (line: string) => line !== '' && sets.some((set) => !set.has(line))

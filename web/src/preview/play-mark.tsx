@@ -2,7 +2,7 @@ import type { Entry } from '../api/drive'
 import { Icon } from '../ui/icons'
 import { previewOf } from './kinds'
 
-/** Tells the thumbnail of a video from a photo. */
+/** Overlays a play icon on a video's thumbnail to distinguish it from a photo. */
 export function PlayMark({ entry }: { entry: Entry }) {
   if (previewOf(entry) !== 'video') return null
   return (

@@ -1,7 +1,7 @@
-/** The place of a file in the viewer. A swipe goes to the next file. A pinch or a double tap zooms into a picture. */
+/** The viewer's content area, which handles touch and mouse gestures. */
 import { type CSSProperties, type PointerEvent, type ReactNode, useRef, useState } from 'react'
 
-/** In pixels from the middle of the stage. */
+/** A position in pixels, relative to the centre of the stage. */
 interface Point {
   readonly x: number
   readonly y: number
@@ -15,7 +15,10 @@ const WHOLE: View = { x: 0, y: 0, scale: 1 }
 const SCALE_MAX = 8
 const DOUBLE_TAP_SCALE = 3
 const SWIPE_PX = 60
-/** A finger at the lower edge of a player moves its slider. */
+/**
+ * Height of a media player's control bar. Touches there operate the player instead of starting a
+ * swipe.
+ */
 const CONTROLS_PX = 64
 
 const clamp = (value: number, min: number, max: number) => Math.min(max, Math.max(min, value))
@@ -26,13 +29,16 @@ function pointOf(event: { currentTarget: Element; clientX: number; clientY: numb
   return { x: event.clientX - left - width / 2, y: event.clientY - top - height / 2 }
 }
 
-/** The middle of one or two fingers, and their distance. */
+/** Returns the midpoint of one or two touch points and the distance between them. */
 function gripOf(fingers: Map<number, Point>) {
   const [a = WHOLE, b = a] = fingers.values()
   return { x: (a.x + b.x) / 2, y: (a.y + b.y) / 2, span: Math.hypot(a.x - b.x, a.y - b.y) || 1 }
 }
 
-/** Zooms, and moves the spot of the picture at `from` to `to`, as far as the edges of the picture allow. */
+/**
+ * Returns the view after zooming by `factor` and panning the image point at `from` to `to`, clamped
+ * to the image's edges.
+ */
 function moved(
   stage: Element,
   view: View,
@@ -49,15 +55,21 @@ function moved(
 }
 
 interface StageProps {
-  /** @param step 1 for the next file, -1 for the previous one */
+  /** Called after a horizontal swipe, with 1 for the next file or -1 for the previous one. */
   onSwipe(step: 1 | -1): void
   children: ReactNode
 }
 
+/**
+ * Wraps a preview with gestures: swipe to switch files, and pinch or double-tap to zoom an image.
+ */
 export function Stage({ onSwipe, children }: StageProps) {
   const [view, setView] = useState(WHOLE)
   const fingers = useRef(new Map<number, Point>()).current
-  /** Set while a single finger moves a file that isn't zoomed. */
+  /**
+   * Starting point of the current swipe. Defined only while one finger drags a file that isn't
+   * zoomed.
+   */
   const swipeStart = useRef<Point>(undefined)
 
   const begin = (event: PointerEvent) => {

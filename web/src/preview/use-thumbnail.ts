@@ -5,19 +5,24 @@ import { useStore } from '../state/store'
 import { previewOf, thumbnailOf } from './kinds'
 import { knownFrame, makeFrame } from './video-frame'
 
-/** Addresses that gave no picture, with the time of the attempt. */
+/** Thumbnail URLs that failed to load, with the time of the failure. */
 const broken = new Map<string, number>()
-/** Perhaps the node with the picture is there again. */
+/**
+ * Delay before retrying a failed thumbnail, in case the node that stores the file is back online.
+ */
 const RETRY_MS = 60_000
 
 const isBroken = (url: string) => Date.now() - (broken.get(url) ?? 0) < RETRY_MS
 
-/** A `ref` for images. Browsers go on loading a removed one, and the visible ones would wait until the node has made it. */
+/**
+ * A `ref` callback that cancels an image's download when the element is removed. Browsers would
+ * otherwise keep loading it, and visible images would have to wait while the node generates it.
+ */
 export function cancelWhenRemoved(image: HTMLImageElement): () => void {
   return () => queueMicrotask(() => image.isConnected || image.removeAttribute('src'))
 }
 
-/** @returns the properties of an image with the thumbnail; undefined if the entry has none */
+/** Returns the `<img>` props for an entry's thumbnail, or undefined if it has none. */
 export function useThumbnail(entry: Entry) {
   const [, render] = useReducer((count: number) => count + 1, 0)
   const isThere = !useStore(arriving).has(entry.path)

@@ -1,19 +1,34 @@
-/** Thumbnails of videos for which the node has none. The browser reads only the parts that it needs for one frame. */
+/**
+ * Generates video thumbnails in the browser when the node can't. The browser downloads only the
+ * parts of the video that it needs for one frame.
+ */
 
 const SIDE = 480
 const TIMEOUT_MS = 15_000
-/** Safari shows no frame before it has sought. */
+/**
+ * Position of the frame to capture. It is above zero because Safari renders no frame until it has
+ * seeked.
+ */
 const AT_SECONDS = 0.01
 const KEPT_MAX = 300
 
-/** By the address of the video, the oldest first. */
+/** Cache of captured frames as data URLs, keyed by video URL, oldest first. */
 const frames = new Map<string, string>()
-/** One video at a time: phones have few decoders, and browsers open few connections. */
+/**
+ * Queue that processes one video at a time, because phones have few decoders and browsers limit
+ * connections.
+ */
 let queue: Promise<unknown> = Promise.resolve()
 
+/**
+ * Returns the cached thumbnail of a video as a data URL, or undefined if none has been captured.
+ */
 export const knownFrame = (url: string): string | undefined => frames.get(url)
 
-/** Resolves when {@link knownFrame} has the frame. Rejects if this browser can't play the video. */
+/**
+ * Captures a video's first frame and caches it for {@link knownFrame}. Rejects if this browser
+ * can't play the video.
+ */
 export function makeFrame(url: string, signal: AbortSignal): Promise<void> {
   const making = queue.then(async () => {
     signal.throwIfAborted()
@@ -45,7 +60,7 @@ async function firstFrame(url: string, signal: AbortSignal): Promise<string> {
     canvas.getContext('2d')!.drawImage(video, 0, 0, canvas.width, canvas.height)
     return canvas.toDataURL('image/jpeg', 0.72)
   } finally {
-    // Frees the decoder and the connection.
+    // Release the decoder and the connection.
     video.removeAttribute('src')
     video.load()
   }

@@ -1,4 +1,4 @@
-/** A file over the whole page. The arrows or a swipe go to the next one, and Back closes it. */
+/** The full-page file viewer. */
 import { useEffect } from 'react'
 import { Dialog } from 'react-aria-components/Dialog'
 import { Modal, ModalOverlay } from 'react-aria-components/Modal'
@@ -11,14 +11,18 @@ import { Content } from './content'
 import { Stage } from './stage'
 
 interface ViewerProps {
-  /** Undefined: closed. */
+  /** The file to show, or undefined if the viewer is closed. */
   entry: Entry | undefined
-  /** The files between which the arrows move. */
+  /** The files that the user can step through. */
   files: readonly Entry[]
   onShow(entry: Entry | undefined): void
   onDownload?(entries: [Entry]): void
 }
 
+/**
+ * Shows a file in a full-page dialog. The arrow keys or a swipe switch files, and Escape or Back
+ * closes it.
+ */
 export function Viewer({ entry, files, onShow, onDownload = download }: ViewerProps) {
   useBackCloses(entry !== undefined, () => onShow(undefined))
   const index = files.findIndex(({ path }) => path === entry?.path)
@@ -30,7 +34,8 @@ export function Viewer({ entry, files, onShow, onDownload = download }: ViewerPr
       const isInPlayer = event.target instanceof HTMLMediaElement
       if (event.key === 'ArrowLeft' && before && !isInPlayer) onShow(before)
       else if (event.key === 'ArrowRight' && after && !isInPlayer) onShow(after)
-      // The dialog itself doesn't see this key after a PDF file, which takes the focus with it.
+      // Handle Escape here, because the dialog misses it once a PDF preview has taken the focus
+      // away.
       else if (event.key === 'Escape') onShow(undefined)
       else if (event.key === ' ' && event.target instanceof HTMLElement) {
         if (event.target.closest('button, audio, video, iframe')) return
@@ -107,7 +112,7 @@ function Step({ to, icon, title, onShow }: StepProps) {
       type="button"
       className="btn icon"
       aria-label={title}
-      // A button that is disabled while it has the focus would swallow all keys.
+      // Not `disabled`, because a focused button that becomes disabled swallows all key presses.
       aria-disabled={to === undefined}
       onClick={() => to && onShow(to)}
     >

@@ -1,6 +1,6 @@
 /**
- * Changes of files: create, rename, move, copy, delete, restore. Listings show a change before the node has
- * answered. If the node refuses it, the listing is corrected.
+ * File operations: create, rename, move, copy, delete and restore. Listings are updated
+ * optimistically before the node responds, and are corrected if the node rejects the change.
  */
 import { peopleWithFolderIn } from '../../../src/base/write-scope'
 import {
@@ -23,10 +23,13 @@ import { person } from './person'
 import { Store } from './store'
 import { endToast, showToast, toast } from './toasts'
 
-/** Paths that are being moved or removed. Lists don't show them. */
+/** Paths that are being moved or deleted, and are therefore hidden from listings. */
 export const leaving = new Store<ReadonlySet<string>>(new Set())
 
-/** New paths of entries that are being moved. Lists show them already, but the node doesn't know them yet. */
+/**
+ * Destination paths of moves in progress. Listings already show them, but they don't exist on the
+ * node yet.
+ */
 export const arriving = new Store<ReadonlySet<string>>(new Set())
 
 function hide(paths: readonly string[]): void {
@@ -37,11 +40,12 @@ function unhide(paths: readonly string[]): void {
   leaving.set(new Set([...leaving.value].filter((path) => !paths.includes(path))))
 }
 
+/** Shows an error to the user as a toast. */
 export function report(error: unknown): void {
   showToast(error instanceof ApiError ? sentenceOf(error) : String(error))
 }
 
-/** Like {@link sentenceOf}, for something that could not be read. */
+/** Returns the user-facing message for a failed read. Use {@link sentenceOf} for failed changes. */
 export function readErrorOf(error: ApiError): string {
   const { code } = error
   if (code === 'offline') return 'The node does not answer.'
@@ -49,7 +53,10 @@ export function readErrorOf(error: ApiError): string {
   return 'This can’t be shown now: the node does not reach the other machines.'
 }
 
-/** Describes an error. People who are not administrators get no details that only those can act on. */
+/**
+ * Returns the user-facing message for an API error. Details that only admins can act on are hidden
+ * from other users.
+ */
 export function sentenceOf({ code, sentence }: ApiError): string {
   if (code === 'offline') return 'The node does not answer. Nothing was changed.'
   if (code === 'already_exists') return 'There is something with this name already.'
@@ -61,16 +68,24 @@ export function sentenceOf({ code, sentence }: ApiError): string {
   return code === 'resource_exhausted' ? `${sentence} An administrator can help.` : sentence
 }
 
+/** Returns the last component of a path, or "Drive" for the root. */
 export function nameOf(path: string): string {
   return namesOf(path).at(-1) ?? 'Drive'
 }
 
-/** “Plan.pdf” or 3 files */
+/**
+ * Describes paths for a toast: a single path by its quoted name, and several by their count ("3
+ * items").
+ */
 function whatOf(paths: readonly string[]): string {
   return paths.length === 1 ? `“${nameOf(paths[0]!)}”` : plural(paths.length, 'item')
 }
 
-/** @returns the path of a new, empty folder, for which the person then enters a name */
+/**
+ * Creates an empty folder with a placeholder name, for the user to rename.
+ *
+ * @returns the new folder's path, or undefined if it could not be created
+ */
 export async function newFolder(folder: string): Promise<string | undefined> {
   const names = new Set(folderStore(folder).value.entries.map(({ name }) => name))
   let name = 'New folder'
@@ -86,6 +101,7 @@ export async function newFolder(folder: string): Promise<string | undefined> {
   }
 }
 
+/** Renames an entry and offers an undo. Does nothing if the name is empty or unchanged. */
 export async function rename(entry: Entry, name: string): Promise<void> {
   const folder = parentOf(entry.path)
   const path = joinPath(folder, name)
@@ -93,6 +109,10 @@ export async function rename(entry: Entry, name: string): Promise<void> {
   await moveAll([[entry.path, path]], `Renamed to “${name}”`)
 }
 
+/**
+ * Moves entries into a folder and offers an undo. Skips entries that are already there or would
+ * move into themselves.
+ */
 export async function moveInto(paths: readonly string[], folder: string): Promise<void> {
   const moves = paths
     .filter((path) => parentOf(path) !== folder && !`${folder}/`.startsWith(`${path}/`))
@@ -104,7 +124,7 @@ type Move = [from: string, to: string]
 
 async function moveAll(moves: readonly Move[], text: string): Promise<void> {
   const changes: number[] = []
-  // The `undo` of an older toast would undo the wrong change now.
+  // Dismiss the previous toast, whose undo button would now undo the wrong change.
   endToast()
   for (const [from, to] of moves) moveInListing(from, to)
   const hidden = moves.map(([from]) => from)
@@ -129,14 +149,17 @@ async function moveAll(moves: readonly Move[], text: string): Promise<void> {
   showToast(`${text}. ${warning}`, { undo })
 }
 
-/** Returns the names of the people whose rights name one of the old paths. Only admins can find that out. */
+/**
+ * Returns the comma-separated names of the users whose folder permissions refer to a path that was
+ * moved. Only admins can look this up.
+ */
 async function peopleLeftBehind(moves: readonly Move[]): Promise<string> {
   const users = person.value.role === 'admin' ? await listUsers({}).catch(() => []) : []
   const found = new Set(moves.flatMap(([from]) => peopleWithFolderIn(users, from)))
   return [...found].map(({ name }) => name).join(', ')
 }
 
-/** Undoes changes by their numbers, the last one first, and reads the folders of these paths again. */
+/** Undoes changes in reverse order, then refreshes the folders that contain `paths`. */
 export async function undoAll(changes: readonly number[], paths: readonly string[]): Promise<void> {
   try {
     for (const change of [...changes].reverse()) await undoChange(change)
@@ -156,17 +179,21 @@ function moveInListing(from: string, to: string): void {
   )
 }
 
-/** Moves entries to the trash. They vanish from the lists at once. */
+/** Moves entries to the trash, and hides them from listings immediately. */
 export function remove(paths: readonly string[]): void {
   const removing = removeAll(paths)
-  // The toast must be replaced before the request. Otherwise a quick undo would undo the change before.
+  // Replace the toast without waiting for the response. Otherwise a quick undo would revert the
+  // previous change.
   const verb = paths.length === 1 ? 'is' : 'are'
   showToast(`${whatOf(paths)} ${verb} in the trash`, {
     undo: async () => void undoAll(await removing, paths),
   })
 }
 
-/** @returns the numbers of the changes that can be undone */
+/**
+ * Deletes the entries at `paths`, and returns the change numbers of the deletions that can be
+ * undone.
+ */
 async function removeAll(paths: readonly string[]): Promise<number[]> {
   hide(paths)
   const changes: number[] = []
@@ -184,7 +211,7 @@ async function removeAll(paths: readonly string[]): Promise<number[]> {
   return changes
 }
 
-/** Restores a past version. */
+/** Restores an earlier version or a deleted entry, and offers an undo. */
 export async function bringBack(past: PastVersion): Promise<void> {
   try {
     const { path, version } = await restore(past)
@@ -195,14 +222,17 @@ export async function bringBack(past: PastVersion): Promise<void> {
   }
 }
 
-/** `Plan.pdf` → `Plan 2.pdf` → `Plan 3.pdf` */
+/**
+ * Adds or increments the number at the end of a file name: `Plan.pdf` → `Plan 2.pdf` →
+ * `Plan 3.pdf`.
+ */
 export function nextName(path: string): string {
   const [, stem = path, ending = ''] = /^(.*?)(\.[^./]*)?$/s.exec(path) ?? []
   const [, name = stem, number] = /^(.*) (\d{1,3})$/s.exec(stem) ?? []
   return `${name} ${number === undefined ? 2 : Number(number) + 1}${ending}`
 }
 
-/** Copies entries beside themselves, under the next free name. */
+/** Copies each entry within its own folder, under the next available name. */
 export async function duplicate(entries: readonly Entry[]): Promise<void> {
   const paths = entries.map(({ path }) => path)
   for (const folder of new Set(paths.map(parentOf))) {
@@ -213,7 +243,10 @@ export async function duplicate(entries: readonly Entry[]): Promise<void> {
   }
 }
 
-/** Copies entries into a folder. If a name is taken there, the copy gets the next free one. */
+/**
+ * Copies entries into a folder. If a name is already in use there, the copy gets the next available
+ * name.
+ */
 export async function copyInto(paths: readonly string[], folder: string): Promise<void> {
   endToast()
   const copies: Changed[] = []

@@ -1,4 +1,4 @@
-/** Reads listings again when something in them has changed, on this or another node. */
+/** Refreshes folder listings when their contents change, whether on this node or another. */
 import { followChanges } from '../api/drive'
 import { refresh } from './folders'
 import { connection, useStream } from './follow'
@@ -11,6 +11,10 @@ async function readChanges(signal: AbortSignal): Promise<void> {
   }
 }
 
+/**
+ * Subscribes to the node's change stream and keeps folder listings up to date while the component
+ * is mounted.
+ */
 export function useChanges(): void {
   useStream(readChanges)
 }

@@ -5,14 +5,17 @@ import { startUpload } from './transfers'
 import { dropOf, listChosen, listDropped } from './uploads/listing'
 import { groupBy, type UploadItem } from './uploads/upload'
 
-/** More loose files than this are one line in the list of transfers. */
+/**
+ * Maximum number of individual files that get their own rows in the transfer panel. More files are
+ * grouped into one row.
+ */
 const SINGLE_MAX = 5
 
-// React Aria's events have neither the entries nor the handles of a drop, so this listener runs before it.
+// React Aria's drop events expose neither file system entries nor handles, so capture them first.
 let lastDrop = dropOf(null)
 addEventListener('drop', ({ dataTransfer }) => (lastDrop = dropOf(dataTransfer)), { capture: true })
 
-/** Uploads the files of the drop that has just happened. */
+/** Uploads the files from the most recent drop into `folder`. */
 export async function uploadDropped(folder: string): Promise<void> {
   const drop = lastDrop
   lastDrop = dropOf(null)
@@ -24,12 +27,15 @@ export async function uploadDropped(folder: string): Promise<void> {
   }
 }
 
-/** Uploads chosen files. Files of a chosen folder keep their paths in this folder. */
+/**
+ * Uploads files from a file picker or the clipboard. Files from a picked folder keep their relative
+ * paths.
+ */
 export function uploadFiles(chosen: Iterable<File>, folder: string): void {
   uploadItems(listChosen(chosen), folder, [])
 }
 
-/** Starts one upload for each folder at the top, and others for the loose files. */
+/** Starts one upload for each top-level folder, and separate uploads for the individual files. */
 function uploadItems(all: UploadItem[], folder: string, allHandles: FileSystemHandle[]): void {
   const start = (name: string, items: UploadItem[], { isFolder = false } = {}) => {
     const tops = new Set(items.map(({ path }) => path.split('/')[0]))

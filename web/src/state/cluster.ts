@@ -1,4 +1,4 @@
-/** The state of the cluster, kept up to date by the node while a page uses it. */
+/** The cluster's live state, which the node streams while a page needs it. */
 import {
   type ClusterChanges,
   type ClusterState,
@@ -10,7 +10,7 @@ import { Store } from './store'
 
 export interface Watched {
   readonly cluster: ClusterState
-  /** Sorted by name. */
+  /** The cluster's nodes, sorted by name. */
   readonly nodes: readonly NodeState[]
 }
 
@@ -35,11 +35,15 @@ function combine(known: Watched | undefined, changes: ClusterChanges): Watched |
   return { cluster, nodes: sorted }
 }
 
-/** The name of a node, or the end of its peer id, which differs more than the beginning. */
+/**
+ * Returns a node's display name. An unnamed node is shown by the end of its peer id, which is more
+ * distinctive than the start.
+ */
 export function titleOf({ name, peerId }: Pick<NodeState, 'name' | 'peerId'>): string {
   return name || `…${peerId.slice(-6)}`
 }
 
+/** Keeps {@link watched} up to date while the component is mounted. */
 export function useCluster(): void {
   useStream(readCluster)
 }

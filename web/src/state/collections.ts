@@ -1,4 +1,4 @@
-/** The lists with entries of many folders: recently changed ones, and those with a star. */
+/** The Recent and Starred lists, which contain entries from many folders. */
 import { useEffect } from 'react'
 import { newestFiles } from '../api/drive'
 import { type Folder, folderStore } from './folders'
@@ -10,11 +10,11 @@ const NOTHING: Folder = { entries: [], isComplete: false }
 
 const lists = { recent: new Store(NOTHING), starred }
 
-/** @returns the entries of a page; undefined if it shows a folder */
+/** Returns the entries of the Recent or Starred page, or undefined for any other page. */
 export function useCollection(page: Page): Folder | undefined {
   const name = page === 'recent' || page === 'starred' ? page : undefined
   const shown = useStore(lists[name ?? 'recent'])
-  // The listing of `/` is read again after every change.
+  // The listing of `/` is refreshed after every change, so it serves as a change signal.
   const top = useStore(folderStore('/'))
   // biome-ignore lint/correctness/useExhaustiveDependencies: see above
   useEffect(() => {

@@ -1,4 +1,4 @@
-/** Finds the conflicts of sync, and settles them. */
+/** Finds and resolves sync conflicts. */
 import { CONFLICT_MARK, parseConflictName } from '../../../src/base/conflict-names'
 import {
   type Details,
@@ -16,15 +16,21 @@ import { refreshAround } from './folders'
 import { showToast } from './toasts'
 
 export interface Conflict {
-  /** The path of the original, which may be missing. */
+  /** Path of the original file, which may no longer exist. */
   path: string
   copies: Entry[]
 }
 
-/** The node settles at most 64 versions at once. Further copies stay in the list. */
+/**
+ * Maximum number of conflict copies resolved at once, because the node accepts 64 versions
+ * including the original. Any others stay in the list.
+ */
 const COPIES_MAX = 63
 
-/** Sorted by path. The search ends after 1,000 copies. */
+/**
+ * Finds the sync conflicts in the drive, sorted by path. The search stops after 1,000 conflict
+ * copies.
+ */
 export async function findConflicts(signal: AbortSignal): Promise<Conflict[]> {
   const copiesOf = new Map<string, Entry[]>()
   for (const copy of await searchPaths('/', CONFLICT_MARK, { signal })) {
@@ -38,7 +44,7 @@ export async function findConflicts(signal: AbortSignal): Promise<Conflict[]> {
     .sort((a, b) => a.path.localeCompare(b.path))
 }
 
-/** The original and the copies, as far as they exist now. */
+/** Fetches the details of a conflict's original and copies, skipping any that no longer exist. */
 export async function readSides({ path, copies }: Conflict, signal: AbortSignal) {
   const paths = [path, ...copies.slice(0, COPIES_MAX).map((copy) => copy.path)]
   const sides = await Promise.all(paths.map((each) => statIfThere(each, signal)))
@@ -49,13 +55,17 @@ async function statIfThere(path: string, signal?: AbortSignal): Promise<Details 
   try {
     return await statPath(path, signal && { signal })
   } catch (error) {
-    // A person's rights may cover the copy, but not the original.
+    // The user may have access to the copy but not to the original.
     if (['not_found', 'permission_denied'].includes((error as ApiError).code)) return undefined
     throw error
   }
 }
 
-/** Gives one version the original's path. @throws ApiError, and nothing has changed then */
+/**
+ * Resolves a conflict by keeping one version under the original's path.
+ *
+ * @throws ApiError if the node rejects the change, in which case nothing was modified
+ */
 export async function keepOne(path: string, kept: Entry, sides: readonly Entry[]): Promise<void> {
   const others = sides.filter((side) => side !== kept)
   const change = await settleConflict(path, kept, others)
@@ -72,7 +82,11 @@ export async function keepOne(path: string, kept: Entry, sides: readonly Entry[]
   })
 }
 
-/** Gives each copy an ordinary name, like `plan (laptop).txt`. @throws ApiError; the copies before it keep their new names */
+/**
+ * Resolves a conflict by giving each copy a regular name, such as `plan (laptop).txt`.
+ *
+ * @throws ApiError if a rename fails. Copies that were already renamed keep their new names
+ */
 export async function keepAll(path: string, sides: readonly Entry[]): Promise<void> {
   const changes: number[] = []
   const names: string[] = []
@@ -100,7 +114,9 @@ async function freePathFor(original: string, { name, kind }: Entry): Promise<str
   return path
 }
 
-/** Whether the node has refused, because a version is no longer as it was shown. */
+/**
+ * Returns whether an error means that one of the versions changed after it was shown to the user.
+ */
 export function hasChanged(error: unknown): boolean {
   return (
     error instanceof ApiError && ['aborted', 'already_exists', 'not_found'].includes(error.code)

@@ -1,10 +1,11 @@
-/** Lets the browser save files. Folders, and several files at once, come as one zip file. */
+/** Starts browser downloads. Folders and multiple selections are downloaded as zip files. */
 import { contentUrl, type Entry, fileUrl, parentOf } from '../api/drive'
 import { showToast } from './toasts'
 
-/** The node refuses longer addresses. */
+/** Maximum length of a download URL. The node rejects longer URLs. */
 const URL_CHARACTERS_MAX = 12_000
 
+/** Downloads the selected entries, as one file or zip archive per parent folder. */
 export function download(chosen: readonly Entry[]): void {
   const folders = new Set(chosen.map(({ path }) => parentOf(path)))
   for (const folder of folders) {
@@ -24,7 +25,7 @@ function downloadFrom(chosen: readonly Entry[]): void {
     showToast('Too many at once. Download their folder, or choose fewer.')
     return
   }
-  // The name of a zip file comes from the node.
+  // The node chooses the name of a zip file.
   link.download = chosen.length === 1 && first.kind !== 'directory' ? first.name : ''
   link.click()
 }

@@ -1,6 +1,6 @@
 /**
- * Listings of folders. A folder that was seen before is shown at once, and read again meanwhile.
- * Visible folders are read again when an entry in them has changed.
+ * Cache of folder listings. A folder that was visited before is shown immediately and refreshed in
+ * the background. Visible folders are refreshed whenever one of their entries changes.
  */
 import { type Entry, listFolder, parentOf } from '../api/drive'
 import { type ApiError, apiErrorOf } from '../api/rpc'
@@ -8,28 +8,32 @@ import { Store } from './store'
 
 export interface Folder {
   readonly entries: readonly Entry[]
-  /** Only in `/`: the buckets that S3 clients have made. */
+  /** The buckets that S3 clients have created. Set only in the listing of `/`. */
   readonly buckets?: readonly Entry[]
-  /** False until everything was read once. */
+  /** False until the folder has been fully loaded for the first time. */
   readonly isComplete: boolean
   readonly error?: ApiError
 }
 
-/** Largest number of listings of hidden folders that stay in memory. */
+/** Maximum number of cached listings. Only listings that aren't on screen are evicted. */
 const KEPT_MAX = 40
 const UNREAD: Folder = { entries: [], isComplete: false }
-/** While a folder keeps changing, this is the shortest time between two readings. */
+/** Minimum delay between two refreshes of a folder that keeps changing. */
 const PAUSE_MS = 150
 const RETRY_MS = 5_000
 
 const folders = new Map<string, Store<Folder>>()
 const readings = new Map<string, Promise<void>>()
-/** Folders that have changed since their last reading began. */
+/** Folders that have changed since their current refresh started. */
 const changed = new Set<string>()
 
+/**
+ * Returns the store for a folder's listing, creating an empty one if it isn't cached. Call
+ * {@link readFolder} to load it.
+ */
 export function folderStore(path: string): Store<Folder> {
   const store = folders.get(path) ?? new Store(UNREAD)
-  // The map is in the order of use, with the most recent folder last.
+  // Keep the map in LRU order, with the most recently used folder last.
   folders.delete(path)
   folders.set(path, store)
   if (folders.size > KEPT_MAX) dropOldest()
@@ -45,8 +49,8 @@ function dropOldest(): void {
 }
 
 /**
- * Reads a folder. The old listing is shown until the new one is complete. Resolves when the listing
- * has everything that was there at the time of the call.
+ * Loads or refreshes a folder's listing. The old listing stays visible until the new one is
+ * complete. Resolves once the listing reflects all changes made before the call.
  */
 export async function readFolder(path: string): Promise<void> {
   const running = readings.get(path)
@@ -65,7 +69,8 @@ async function readUntilUnchanged(path: string): Promise<void> {
     const startedAt = performance.now()
     await readOnce(path)
     if (!changed.has(path)) return
-    // A large folder must not keep the node and the browser busy all the time.
+    // Back off in proportion to the load time, so that a large folder doesn't keep the node and the
+    // browser constantly busy.
     const pauseMs = Math.max(PAUSE_MS, 3 * (performance.now() - startedAt))
     await new Promise((resolve) => setTimeout(resolve, pauseMs))
   }
@@ -80,7 +85,8 @@ async function readOnce(path: string): Promise<void> {
   try {
     for await (const page of listFolder(path)) {
       for (const entry of page) (entry.path.startsWith('/') ? entries : buckets).push(entry)
-      // Each update shows twice as many entries as the one before, because sorting them takes time.
+      // Publish partial results only when the count has doubled, because each update has to be
+      // sorted.
       if (!isFirst || entries.length < 2 * shown) continue
       shown = entries.length
       store.set({ entries: [...entries], isComplete: false })
@@ -88,25 +94,28 @@ async function readOnce(path: string): Promise<void> {
     store.set({ entries, buckets, isComplete: true })
   } catch (thrown) {
     const error = apiErrorOf(thrown)
-    // Without a connection, the last listing stays.
+    // Keep the last listing while the node is unreachable.
     const known = error.code === 'offline' ? store.value : { entries: [], isComplete: true }
     store.set({ ...known, error })
-    // No change is reported when the other machines are back.
+    // Poll, because no change event is sent when the other machines come back online.
     if (error.code === 'unavailable')
       setTimeout(() => store.isFollowed && readFolder(path), RETRY_MS)
   }
 }
 
-/** Changes a listing before the node has answered, so that the app reacts at once. */
+/** Updates a cached listing optimistically, so that the UI reacts before the node responds. */
 export function changeListing(path: string, change: (entries: readonly Entry[]) => Entry[]): void {
   const store = folders.get(path)
   if (store !== undefined) store.set({ ...store.value, entries: change(store.value.entries) })
 }
 
-/** Call this when entries have changed. Without paths, anything may have changed. */
+/**
+ * Refreshes the visible listings that changes to `paths` affect, and evicts the other affected
+ * listings. If `paths` is omitted, all listings are affected.
+ */
 export function refresh(paths?: readonly string[]): void {
   for (const [folder, store] of folders) {
-    // Changes further down matter too: they change the sizes of the folders above.
+    // Changes in subfolders matter too, because they affect the sizes of their ancestors.
     const below = folder === '/' ? '' : `${folder}/`
     const isTouched = (path: string) => path.startsWith(below) || below.startsWith(`${path}/`)
     if (paths !== undefined && !paths.some(isTouched)) continue
@@ -115,7 +124,7 @@ export function refresh(paths?: readonly string[]): void {
   }
 }
 
-/** Reads the folders again in which these entries are. */
+/** Refreshes the listings of the folders that contain these paths. */
 export async function refreshAround(paths: readonly string[]): Promise<void> {
   await Promise.all([...new Set(paths.map(parentOf))].map(readFolder))
 }

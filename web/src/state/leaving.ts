@@ -1,4 +1,4 @@
-/** Makes the browser ask before a person leaves the page in the middle of an upload. */
+/** Makes the browser ask for confirmation before the user leaves the page during an upload. */
 
 const guards = new Set<() => boolean>()
 
@@ -6,17 +6,22 @@ addEventListener('beforeunload', (event) => {
   if (isBusy()) event.preventDefault()
 })
 
-/** The browser asks while `isAtWork` returns true. @returns removes the guard */
+/**
+ * Makes the browser ask for confirmation before leaving the page while `isAtWork` returns true.
+ *
+ * @returns a function that removes the guard
+ */
 export function guardLeaving(isAtWork: () => boolean): () => void {
   guards.add(isAtWork)
   return () => guards.delete(isAtWork)
 }
 
-/** Whether leaving the page would interrupt an upload. */
+/** Returns whether leaving the page would interrupt an upload. */
 export function isBusy(): boolean {
   return [...guards].some((isAtWork) => isAtWork())
 }
 
+/** Reloads the page without asking for confirmation, even during an upload. */
 export function reloadWithoutAsking(): void {
   guards.clear()
   location.reload()

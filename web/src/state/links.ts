@@ -1,4 +1,7 @@
-/** The link that is shown in a dialog. It is created with one click, and then its settings can be changed. */
+/**
+ * State of the guest link dialog. A link is created with one click, and its settings can be changed
+ * afterwards.
+ */
 import { LINK_DAYS } from '../../../src/base/link-lifetime'
 import { changeLink, createLink, type Link, type LinkChange, type NewLink } from '../api/people'
 import { report } from './actions'
@@ -9,6 +12,7 @@ const DAY_MS = 86_400_000
 
 export const shownLink = new Store<Link | NewLink | undefined>(undefined)
 
+/** Creates a guest link to `path` with the default expiry, and opens its dialog. */
 export async function shareLink(path: string): Promise<void> {
   try {
     shownLink.set(await createLink(path, LINK_DAYS * DAY_MS))
@@ -17,6 +21,7 @@ export async function shareLink(path: string): Promise<void> {
   }
 }
 
+/** Saves a change to a guest link and updates its dialog. Errors are shown as a toast. */
 export async function changeShownLink(link: Link, change: LinkChange): Promise<void> {
   try {
     const changed = await changeLink(link.id, change)

@@ -1,6 +1,6 @@
 /**
- * Notices when the login of an open page ends, or is replaced by that of another person. All tabs of a browser share
- * one login.
+ * Detects when an open page's session ends or is replaced by another user's. All tabs of a browser
+ * share one session.
  */
 import { readPerson } from '../api/people'
 import { ApiError, loginRefusals } from '../api/rpc'
@@ -11,15 +11,19 @@ import { Store } from './store'
 
 const CHECK_MS = 2_000
 
-/** While this is true, the app shows the login form, and uploads wait. */
+/** True after the session has ended. The app then shows the login form, and uploads wait. */
 export const hasLoginEnded = new Store(false)
 
-/** Call it once a person has logged in. @returns stops following */
+/**
+ * Starts monitoring the session. Call this after the user has logged in.
+ *
+ * @returns a function that stops monitoring
+ */
 export function followLogin(): () => void {
-  // The refused request may be older than the current login, so the node is asked again.
+  // The rejected request may predate the current session, so check with the node again.
   const onRefusal = () => void (hasLoginEnded.value || checkSession())
   loginRefusals.add(onRefusal)
-  // The person may also log in again in another tab.
+  // Poll, because the user may log in again in another tab.
   const timer = setInterval(() => hasLoginEnded.value && checkSession(), CHECK_MS)
   return () => {
     loginRefusals.delete(onRefusal)
@@ -42,19 +46,29 @@ async function checkSession(): Promise<void> {
   }
 }
 
-/** Call it after a new login on a page whose login had ended. */
+/**
+ * Resumes the app after a new login on a page whose session had ended. Reloads the page if a
+ * different user logged in.
+ */
 export async function continueAfterLogin(): Promise<void> {
   if (!(await isSamePerson())) return
   await learnPerson()
   hasLoginEnded.set(false)
 }
 
-/** @throws ApiError unless the browser is still logged in as the person who has opened the page */
+/**
+ * Checks that the browser is still logged in as the user who opened the page.
+ *
+ * @throws ApiError if the session has ended or belongs to a different user
+ */
 export async function confirmPerson(): Promise<void> {
   if (hasLoginEnded.value || !(await isSamePerson())) throw ApiError.loginEnded()
 }
 
-/** Reloads the page for another person, who must neither see the files of the first one nor send them. */
+/**
+ * Returns whether the same user is still logged in. If not, reloads the page, because the new user
+ * must not see or upload the previous user's files.
+ */
 async function isSamePerson(): Promise<boolean> {
   const isSame = (await readPerson()).user === person.value.user
   if (!isSame) reloadWithoutAsking()

@@ -1,4 +1,7 @@
-/** Who has logged in, and what this person may do. The app shows no buttons for anything else. */
+/**
+ * The logged-in user and their permissions. The app hides the buttons for actions that the user
+ * can't perform.
+ */
 import { WriteScope } from '../../../src/base/write-scope'
 import { type Person, readPerson } from '../api/people'
 import { learnCommandForm } from './commands'
@@ -6,33 +9,36 @@ import { Store, useStore } from './store'
 
 export const person = new Store<Person>({ user: '', role: 'reader', paths: [] })
 
-/** Must have ended before the drive is shown. */
+/** Loads the logged-in user into {@link person}. It must complete before the drive is shown. */
 export async function learnPerson(): Promise<void> {
   const [answer] = await Promise.all([readPerson(), learnCommandForm()])
   person.set(answer)
 }
 
-/** Whether the person manages people, nodes and policies. */
+/** Returns whether the logged-in user is an admin, who can manage users, nodes and policies. */
 export function useIsAdmin(): boolean {
   return useStore(person).role === 'admin'
 }
 
-/** Whether the person may see the whole drive, and so the nodes behind it. */
+/** Returns whether the user has access to the whole drive, which also lets them see its nodes. */
 export function seesEverything({ paths }: Person): boolean {
   return paths.includes('/')
 }
 
-/** Whether the person may add and change files in a folder. */
+/** Returns whether the user can add and modify files in a folder. */
 export function mayChange(who: Person, folder: string): boolean {
   return who.role !== 'reader' && new WriteScope(who).has(folder)
 }
 
-/** Whether the person may change a path and everything below it, as is needed to move or delete it. */
+/**
+ * Returns whether the user can modify a path and everything below it, which is required to move or
+ * delete it.
+ */
 export function mayChangeAll(who: Person, path: string): boolean {
   return who.role !== 'reader' && new WriteScope(who).hasTree(path)
 }
 
-/** Whether a path is in one of the person's folders. */
+/** Returns whether a path is inside one of the folders that the user has access to. */
 export function mayUse({ paths }: Person, path: string): boolean {
   return paths.some((own) => own === '/' || `${path}/`.startsWith(`${own}/`))
 }

@@ -1,11 +1,15 @@
 /**
- * The folder that is shown. Its path is in the fragment of the address. So the back button and bookmarks
- * work, and the browser doesn't send the path.
+ * Client-side routing. The current page and folder are stored in the URL fragment, so that the back
+ * button and bookmarks work without the browser sending the path to the server.
  */
 import { joinPath, namesOf } from '../api/drive'
 import { Store } from './store'
 
-/** `files` shows a folder, `history` a folder as it was, `account` the person, `devices` the computers, and the others entries of the whole drive. */
+/**
+ * A page of the drive view. `files` shows a folder, `history` an earlier state of a folder,
+ * `account` the user's account, and `devices` the connected devices. The other pages list entries
+ * from across the drive.
+ */
 export type Page =
   | 'files'
   | 'recent'
@@ -25,7 +29,7 @@ function pageInAddress(): Page {
 
 function folderInAddress(): string {
   const address = location.hash.replace(/^#history/, '#')
-  // The address may have a login in place of a folder.
+  // The fragment may hold something other than a folder, such as a login code.
   if (!address.startsWith('#/')) return '/'
   try {
     return `/${namesOf(decodeURIComponent(address.slice(1))).join('/')}`
@@ -34,7 +38,10 @@ function folderInAddress(): string {
   }
 }
 
-/** The page of the system that the address names, for example `nodes`. Undefined in the drive. */
+/**
+ * Returns the settings page in the URL, such as `nodes`, or undefined if the URL isn't in the
+ * settings.
+ */
 function systemPageInAddress(): string | undefined {
   return /^#system\b\/?(.*)$/.exec(location.hash)?.[1]
 }
@@ -45,28 +52,31 @@ export const page = new Store(pageInAddress())
 
 addEventListener('hashchange', () => {
   systemPage.set(systemPageInAddress())
-  // The drive stays as it was, for the way back.
+  // Leave the drive's page and folder unchanged, so that the user returns to them from the
+  // settings.
   if (systemPage.value !== undefined) return
   const next = pageInAddress()
   page.set(next)
-  // The folder stays the same while a page without one is shown.
+  // Remember the current folder while showing a page that has no folder.
   if (next === 'files' || next === 'history') place.set(folderInAddress())
 })
 
-/** The address of the folder's history. */
+/** Returns the URL fragment of a folder's history page. */
 export function historyOf(folder: string): string {
   return addressOf(folder).replace('#', '#history')
 }
 
+/** Returns the URL fragment that opens a folder, such as `#/Photos/2025`. */
 export function addressOf(folder: string): string {
   return `#/${namesOf(folder).map(encodeURIComponent).join('/')}`
 }
 
+/** Navigates to a folder. */
 export function openFolder(folder: string): void {
   location.hash = addressOf(folder)
 }
 
-/** The folders above a path with itself, from the top. */
+/** Returns a path's ancestors followed by the path itself, starting with `/`. */
 export function foldersAbove(path: string): string[] {
   const folders = ['/']
   for (const name of namesOf(path)) folders.push(joinPath(folders.at(-1)!, name))

@@ -1,4 +1,7 @@
-/** The buckets that anybody may use without a key. S3 programs make them public, and admins can end that here. */
+/**
+ * Tracks the public buckets, which anyone can access without a key. S3 clients make buckets public,
+ * and admins can make them private again in the web app.
+ */
 import { useEffect } from 'react'
 import type { Entry } from '../api/drive'
 import { listPublic, type PublicBucket, withdrawPublic } from '../api/public'
@@ -12,21 +15,30 @@ const PATTERNS_SHOWN = 3
 
 export const publicBuckets = new Store<readonly PublicBucket[]>([])
 
-/** Keeps the store current. @param key it is also read when this changes */
+/**
+ * Keeps {@link publicBuckets} up to date by polling.
+ *
+ * @param key triggers an immediate refresh when it changes
+ */
 export function useFollowPublic(key: string): void {
   const { value } = useAnswer((signal) => listPublic('', { signal }), key, EVERY_MS)
   useEffect(() => publicBuckets.set(value?.buckets ?? []), [value])
 }
 
+/** Returns a bucket's name, which is the last component of its path. */
 export function nameOfBucket({ path }: PublicBucket): string {
   return path.slice(path.lastIndexOf('/') + 1)
 }
 
+/** Returns the public bucket that contains `path`, or undefined if there is none. */
 export function bucketOfPath(buckets: readonly PublicBucket[], path: string) {
   return buckets.find((bucket) => `${path}/`.startsWith(`${bucket.path}/`))
 }
 
-/** True for the folder of a public bucket, and for entries at which its policy lets anybody read or change something. */
+/**
+ * Returns whether an entry is the root folder of a public bucket, or whether the bucket's policy
+ * lets anyone read or modify the entry or something inside it.
+ */
 export function isMarkedPublic(buckets: readonly PublicBucket[], { path, kind }: Entry): boolean {
   const bucket = bucketOfPath(buckets, path)
   if (bucket === undefined || bucket.path === path) return bucket !== undefined
@@ -39,7 +51,10 @@ export function isMarkedPublic(buckets: readonly PublicBucket[], { path, kind }:
   )
 }
 
-/** For example `Anybody can read everything; upload inbox/*.` */
+/**
+ * Describes a bucket's public permissions, for example `Anyone can read everything; upload
+ * inbox/*.`
+ */
 export function describePublic({ read, list, upload, remove, hasPublicObjects }: PublicBucket) {
   const rights = Object.entries({ read, list, upload, delete: remove })
     .filter(([, patterns]) => patterns.length > 0)
@@ -54,6 +69,7 @@ function some(patterns: readonly string[]): string {
   return `${first.join(', ')}${more > 0 ? ` and ${more} more` : ''}`
 }
 
+/** Removes all public access from a bucket, and reports the result in a toast. */
 export async function makePrivate(bucket: PublicBucket): Promise<void> {
   try {
     await withdrawPublic(nameOfBucket(bucket))

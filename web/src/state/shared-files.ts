@@ -1,17 +1,24 @@
-/** On phones, other apps can share files with the installed drive: see `public/share-target.js`. */
+/**
+ * Receives files that other apps on a phone share with the installed web app. See
+ * `public/share-target.js`.
+ */
 import { writablePaths } from '../../../src/base/write-scope'
 import { uploadFiles } from './choose-files'
 import { mayChange, person } from './person'
 import { openFolder } from './place'
 
-/** Does nothing where the browser has no service workers, for example without TLS in a local network. */
+/**
+ * Registers the service worker that receives shared files. Does nothing if service workers are
+ * unavailable, for example on a local network without TLS.
+ */
 export function offerSharing(): void {
   navigator.serviceWorker?.register('/share-target.js').catch(() => {})
 }
 
 /**
- * Uploads the files that another app has shared. Only the installed app gets them from the system. In a tab, any web
- * page could have sent them, so they are deleted there.
+ * Uploads the files that another app has shared. Only the installed app receives files from the
+ * operating system. In a regular tab any website could have sent them, so they are discarded
+ * instead.
  */
 export async function uploadShared(): Promise<void> {
   if (location.hash !== '#shared') return
@@ -28,7 +35,7 @@ export async function uploadShared(): Promise<void> {
     files.push(new File([await response.blob()], name || 'Shared file'))
     await kept.delete(request)
   }
-  // A person who can't add files at the top gets them in their first writable folder.
+  // If the user can't write to the root folder, use their first writable folder.
   const who = person.value
   const folder = mayChange(who, '/') ? '/' : (writablePaths(who)[0] ?? '/')
   openFolder(folder)

@@ -1,11 +1,14 @@
-/** Whether the node has no quorum, so that what it shows may be out of date. */
+/** Tracks whether the node has lost its quorum, in which case its responses may be stale. */
 import { useEffect } from 'react'
 import { staleAnswers } from '../api/rpc'
 import { Store, useStore } from './store'
 
 const EVERY_MS = 10_000
 
-/** Changes after this time may be missing, in milliseconds since the epoch. Undefined while the node has a quorum. */
+/**
+ * Time after which changes may be missing, in milliseconds since the epoch. Undefined while the
+ * node has a quorum.
+ */
 const staleSince = new Store<number | undefined>(undefined)
 let answers = 0
 
@@ -15,8 +18,11 @@ staleAnswers.add((sinceMs) => {
 })
 
 /**
- * @param probe reads something of the drive. It is repeated, because an open page makes no other requests. Must always be
- * the same function
+ * Returns the time since which the node has been serving stale data, or undefined while it has a
+ * quorum.
+ *
+ * @param probe performs any read from the drive. It is polled because an idle page makes no other
+ *   requests, and must be the same function on every render
  */
 export function useStaleSince(probe?: () => Promise<unknown>): number | undefined {
   useEffect(() => {
@@ -27,7 +33,7 @@ export function useStaleSince(probe?: () => Promise<unknown>): number | undefine
       await probe()
       if (answers === before) staleSince.set(undefined)
     }
-    // Other parts of the page report a node that doesn't answer.
+    // Ignore errors, because other parts of the page report an unresponsive node.
     const timer = setInterval(() => check().catch(() => {}), EVERY_MS)
     return () => clearInterval(timer)
   }, [probe])

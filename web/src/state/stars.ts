@@ -1,4 +1,4 @@
-/** The stars of the person who has logged in. The cluster keeps them. */
+/** The logged-in user's starred entries, which are stored in the cluster. */
 import { useEffect } from 'react'
 import { type Entry, listStars, setStars } from '../api/drive'
 import { ApiError } from '../api/rpc'
@@ -26,6 +26,7 @@ async function readStars(): Promise<void> {
   }
 }
 
+/** Stars or unstars entries, then reloads the starred list. Errors are shown as a toast. */
 export async function changeStars(entries: readonly Entry[], isStarred: boolean): Promise<void> {
   await setStars(
     entries.map(({ path }) => path),
@@ -34,26 +35,33 @@ export async function changeStars(entries: readonly Entry[], isStarred: boolean)
   await readStars()
 }
 
+/** Returns whether the current user has starred an entry. */
 export function hasStar({ path }: Entry): boolean {
   return starred.value.entries.some((entry) => entry.path === path)
 }
 
-/** Earlier builds kept stars in the browser. Those in other people's folders stay there until these people log in. */
+/**
+ * Migrates the stars that earlier builds kept in local storage to the cluster. Stars in other
+ * users' folders stay in local storage until those users log in.
+ */
 async function takeOverStars(): Promise<void> {
   const kept = new KeptStore<readonly string[]>('stars', [])
   const own = kept.value.filter((path) => mayUse(person.value, path))
   for (const path of own) {
     const error = await setStars([path], true).catch((thrown: unknown) => thrown)
-    // After other errors, the next visit tries again.
+    // After any other error, keep the star and retry on the next visit.
     const isDone = error === undefined || (error instanceof ApiError && error.code === 'not_found')
     if (isDone) kept.set(kept.value.filter((each) => each !== path))
   }
   if (own.length > 0) await readStars()
 }
 
-/** Keeps {@link starred} current. Stars from another browser arrive with the next change of a file or of the page. */
+/**
+ * Keeps {@link starred} up to date. Stars added in another browser appear after the next file
+ * change or page navigation.
+ */
 export function useFollowStars(page: Page): void {
-  // The listing of `/` is read again after every change.
+  // The listing of `/` is refreshed after every change, so it serves as a change signal.
   const top = useStore(folderStore('/'))
   useEffect(() => {
     void takeOverStars()

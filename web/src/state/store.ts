@@ -1,6 +1,7 @@
-/** A value that components can follow. */
+/** Minimal observable state for React components. */
 import { useSyncExternalStore } from 'react'
 
+/** Holds a value and notifies its subscribers when the value changes. */
 export class Store<T> {
   #value: T
   readonly #listeners = new Set<() => void>()
@@ -9,15 +10,17 @@ export class Store<T> {
     this.#value = value
   }
 
+  /** The current value. Reading it doesn't subscribe to changes. */
   get value(): T {
     return this.#value
   }
 
-  /** Whether a component uses the value. */
+  /** Whether any component is subscribed to the store. */
   get isFollowed(): boolean {
     return this.#listeners.size > 0
   }
 
+  /** Replaces the value and notifies the subscribers, unless the value is unchanged. */
   set(value: T): void {
     if (Object.is(value, this.#value)) return
     this.#value = value
@@ -32,11 +35,12 @@ export class Store<T> {
   readonly read = (): T => this.#value
 }
 
+/** Returns a store's value, and re-renders the component when the value changes. */
 export function useStore<T>(store: Store<T>): T {
   return useSyncExternalStore(store.subscribe, store.read)
 }
 
-/** A value that the browser keeps. Other tabs see it after a reload. */
+/** A store that persists its value in local storage. Other tabs see changes only after a reload. */
 export class KeptStore<T> extends Store<T> {
   readonly #key: string
 
@@ -45,6 +49,7 @@ export class KeptStore<T> extends Store<T> {
     this.#key = key
   }
 
+  /** Replaces the value, notifies the subscribers, and saves the value to local storage. */
   override set(value: T): void {
     super.set(value)
     localStorage.setItem(this.#key, JSON.stringify(value))

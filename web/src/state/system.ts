@@ -1,4 +1,4 @@
-/** The state of the node and its cluster. It is read regularly while the page is visible. */
+/** The status of the node and its cluster, which is polled while the page is visible. */
 import { useEffect } from 'react'
 import { type Cluster, readCluster, readStatus, type Status } from '../api/drive'
 import { listSafeguards } from '../api/safeguards'
@@ -8,7 +8,10 @@ import { Store } from './store'
 export interface System {
   readonly status: Status
   readonly cluster: Cluster
-  /** The number of safeguards that the files lack. 0 for people who can't add them. */
+  /**
+   * Number of recommended safeguards that aren't fully set up. Always 0 for users who aren't
+   * admins.
+   */
   readonly lacking: number
 }
 
@@ -30,10 +33,11 @@ async function read(): Promise<void> {
       lacking: safeguards.filter(({ state }) => state !== 'done').length,
     })
   } catch {
-    // An error is ignored here, because the list of files reports it.
+    // Ignore the error, because the file list already reports it.
   }
 }
 
+/** Keeps {@link system} up to date by polling while the component is mounted. */
 export function useSystem(): void {
   useEffect(() => {
     void read()

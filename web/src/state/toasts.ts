@@ -1,4 +1,7 @@
-/** Messages at the bottom of the page, one at a time. Many have an undo button. */
+/**
+ * State of the toasts, which are short messages shown one at a time at the bottom of the page. Many
+ * have an undo button.
+ */
 import { Store } from './store'
 
 export interface Toast {
@@ -10,20 +13,23 @@ export interface Toast {
 
 export const toast = new Store<Toast | undefined>(undefined)
 
-/** The last change that can be undone. It stays after its toast has disappeared. */
+/** Undoes the most recent undoable change. It stays available after its toast has disappeared. */
 let lastUndo: (() => void) | undefined
 let lastId = 0
 
+/** Shows a toast, replacing the current one. If `undo` is given, the toast has an undo button. */
 export function showToast(text: string, { undo }: Pick<Toast, 'undo'> = {}): void {
   const once = undo && (() => undoOnce(undo))
   lastUndo = once ?? lastUndo
   toast.set({ id: ++lastId, text, ...(once && { undo: once }) })
 }
 
+/** Dismisses the current toast. */
 export function endToast(): void {
   toast.set(undefined)
 }
 
+/** Undoes the most recent undoable change, even if its toast has disappeared. */
 export function undoLast(): void {
   lastUndo?.()
 }

@@ -1,6 +1,23 @@
 /**
- * All uploads, in one list. They continue while the user opens other folders. A few files are sent at a time, and a lost
- * connection only makes them wait. An upload is done only when the node has confirmed each item of its first listing.
+ * The upload queue. It schedules all of the page's uploads and publishes their progress in
+ * {@link transfers}. The queue lives outside React, so uploads continue while the user navigates.
+ *
+ * An upload is the list of items that the user dropped or picked. It is done only when the node has
+ * confirmed every item on that list. An item that fails or can't be read is never skipped silently:
+ * the upload becomes `incomplete` and reports what is missing and why.
+ *
+ * Every start or resume first prepares the upload by working out which items still need to be sent.
+ * Folders are sent first, because files need their parents. Files that failed before are sent last,
+ * so that they can't block the others. `Destination.runningMax` limits the number of concurrent
+ * requests across all uploads.
+ *
+ * After a temporary error, such as a lost connection, the upload retries automatically, but only if
+ * the destination is idempotent. Guest links are not, because a retry could store a file twice.
+ * Name conflicts wait for the user's decision while the other files continue.
+ *
+ * Progress is saved to a journal in IndexedDB, so unfinished uploads reappear after a reload. The
+ * reload loses access to the files themselves, so they are reopened through file system handles
+ * where the browser supports that, and otherwise the user has to pick them again.
  */
 import { type ApiError, apiErrorOf } from '../api/rpc'
 import { nextName } from './actions'
@@ -26,29 +43,34 @@ import {
   type UploadItem,
 } from './uploads/upload'
 
-/** One line in the list: a file, a folder, or several files that were added together. */
+/** One row in the transfer panel: a file, a folder, or several files that were added together. */
 export interface Transfer extends Progress {
   readonly id: number
   readonly name: string
   readonly isFolder: boolean
   readonly state: TransferState
-  /** Files whose names are taken by others. */
+  /** Number of files that conflict with an existing entry of the same name. */
   readonly conflicts: number
-  /** Files that the drive had already, so that they were not sent. */
+  /** Number of files that were skipped because the drive already had their content. */
   readonly knownFiles: number
-  /** Empty unless the state is `incomplete`. */
+  /**
+   * The items that were not uploaded, grouped by reason. Empty unless the state is `incomplete`.
+   */
   readonly missing: readonly MissingItems[]
-  /** True if the upload can continue only after the person has chosen the files again. */
+  /** True if the user must select the files again before the upload can continue. */
   readonly needsFiles: boolean
-  /** True if the upload is from before a reload, and has not sent anything since. */
+  /** True if the upload was restored after a page reload and has not sent anything since. */
   readonly isFromEarlier: boolean
-  /** True for transfers that ended a while ago. They count in the totals, but have no line of their own. */
+  /**
+   * True if the transfer finished a while ago. It still counts towards the totals, but no longer
+   * has its own row.
+   */
   readonly isFolded: boolean
 }
 
 export interface Transfers {
   readonly list: readonly Transfer[]
-  /** Speed of all running transfers. 0 while it is unknown. */
+  /** Combined speed of all running transfers, or 0 while it is unknown. */
   readonly bytesPerSecond: number
 }
 
@@ -57,20 +79,26 @@ interface Work {
   readonly upload: Upload
   readonly entry: JournalEntry
   state: TransferState
-  /** Each start and each resumption prepares the upload before it sends. */
+  /** Current phase of the upload. It is prepared again every time it starts or resumes. */
   phase: 'unprepared' | 'preparing' | 'sending'
-  /** Items that must still be sent. The last one is sent next. */
+  /** Items that are queued for sending, in reverse order: the last one is sent next. */
   waiting: UploadItem[]
   readonly running: Map<UploadItem, AbortController>
   readonly conflicts: Set<UploadItem>
-  /** The bytes that were sent of unfinished items. */
+  /** Number of bytes sent so far for each unfinished item. */
   readonly partial: Map<UploadItem, number>
   knownFiles: number
-  /** The error that has stopped the whole upload, as a sentence. */
+  /** User-facing message for the error that stopped the whole upload. */
   stoppedBy: string
-  /** Whether the handles of the upload may still lead to files that the page can't read now. */
+  /**
+   * Whether the upload's file system handles might still give access to files that the page can't
+   * currently read.
+   */
   canReopen: boolean
-  /** Set when the person continues the upload. What has arrived earlier may have been deleted since. */
+  /**
+   * True when the user resumes an incomplete upload, because items uploaded earlier may have been
+   * deleted since.
+   */
   mustRecheck: boolean
   isFromEarlier: boolean
   isFolded: boolean
@@ -78,12 +106,12 @@ interface Work {
 
 const RETRY_MS = 2_000
 const FOLD_MS = 5_000
-/** The list changes at most this often. */
+/** Minimum interval between updates of the published transfer list. */
 const PUBLISH_MS = 100
 const SPEED_WINDOW_MS = 5_000
-/** These errors pass by themselves, or with a new login. */
+/** Codes of errors that resolve on their own, or after the user logs in again. */
 const TEMPORARY = new Set(['offline', 'unavailable', 'deadline_exceeded', 'unauthenticated'])
-/** After these errors, the other files would fail too. */
+/** Codes of errors that stop the whole upload, because the remaining files would fail too. */
 const STOPPING = new Set([...TEMPORARY, 'resource_exhausted'])
 
 export const transfers = new Store<Transfers>({ list: [], bytesPerSecond: 0 })
@@ -95,7 +123,10 @@ let running = 0
 let isPublishing = false
 const speeds: { at: number; bytes: number }[] = []
 
-/** Sets where the uploads of this page go, and restores the unfinished ones. Only the first call has an effect. */
+/**
+ * Sets the destination for this page's uploads, and restores unfinished uploads from the journal.
+ * Only the first call has any effect.
+ */
 export function openTransfers(to: Destination): void {
   if (destination !== undefined) return
   destination = to
@@ -103,7 +134,7 @@ export function openTransfers(to: Destination): void {
   void findUnfinished(to.sender, (upload, entry) => add(upload, entry, { isFromEarlier: true }))
 }
 
-/** Starts an upload. If it repeats an incomplete one, it continues that one instead. */
+/** Starts an upload. If it repeats an incomplete upload, resumes that upload instead. */
 export function startUpload(upload: Upload): void {
   const repeated = [...works.values()].find((work) => isRepeatedBy(work, upload))
   if (repeated === undefined) {
@@ -117,7 +148,7 @@ export function startUpload(upload: Upload): void {
 
 function isRepeatedBy({ state, upload }: Work, again: Upload): boolean {
   if (state !== 'incomplete' || upload.folder !== again.folder) return false
-  // The name of a folder proves nothing: every camera has one called DCIM.
+  // Compare the files, because a folder's name isn't enough: every camera has one called DCIM.
   const files = upload.items.filter(
     ({ kind, isDone }) => kind === 'file' && (upload.isFolder || !isDone),
   )
@@ -126,9 +157,10 @@ function isRepeatedBy({ state, upload }: Work, again: Upload): boolean {
 }
 
 /**
- * Continues an incomplete upload with files that the person has chosen again. It ignores those that are not missing.
+ * Resumes an incomplete upload with files that the user has selected again. Files that aren't
+ * missing are ignored.
  *
- * @returns false if none of them was missing
+ * @returns false if the selection contains none of the missing files
  */
 export function supplyFiles(id: number, listed: readonly UploadItem[]): boolean {
   const work = works.get(id)
@@ -143,12 +175,18 @@ export function supplyFiles(id: number, listed: readonly UploadItem[]): boolean 
   return true
 }
 
+/**
+ * Pauses a transfer that is running or waiting for a connection, and aborts its in-flight requests.
+ */
 export function pauseTransfer(id: number): void {
   const work = works.get(id)
   if (work?.state === 'running' || work?.state === 'offline') halt(work, 'paused')
 }
 
-/** Call it after a click, because the browser may have to ask for access to the files. */
+/**
+ * Resumes a paused or incomplete transfer. Call this from a click handler, because the browser may
+ * need to ask for permission to read the files.
+ */
 export async function resumeTransfer(id: number): Promise<void> {
   const work = works.get(id)
   if (work === undefined || work.state === 'done') return
@@ -158,15 +196,20 @@ export async function resumeTransfer(id: number): Promise<void> {
   resume(work)
 }
 
+/** Pauses all transfers that are running or waiting for a connection. */
 export function pauseAll(): void {
   for (const id of works.keys()) pauseTransfer(id)
 }
 
+/** Resumes all paused transfers. */
 export function resumeAll(): void {
   for (const work of works.values()) if (work.state === 'paused') resume(work)
 }
 
-/** Continues a transfer after the user has decided about files whose names are taken. */
+/**
+ * Resumes a transfer after the user has chosen to replace conflicting files or to keep both
+ * versions.
+ */
 export function resolveConflicts(id: number, choice: 'replace' | 'both'): void {
   const work = works.get(id)
   if (work === undefined) return
@@ -178,7 +221,10 @@ export function resolveConflicts(id: number, choice: 'replace' | 'both'): void {
   resume(work)
 }
 
-/** Cancels a transfer if it is unfinished, and removes it from the list. Files that have arrived stay. */
+/**
+ * Removes a transfer from the list, cancelling it if it is unfinished. Files that were already
+ * uploaded are kept.
+ */
 export function dropTransfer(id: number): void {
   const work = works.get(id)
   if (work === undefined) return
@@ -190,7 +236,9 @@ export function dropTransfer(id: number): void {
   destination.abandon(folder, unfinished)
 }
 
-/** Cancels the transfers that are under way. Incomplete ones stay listed. */
+/**
+ * Cancels all active transfers and clears the finished ones. Incomplete transfers stay in the list.
+ */
 export function dropAll(): void {
   for (const work of works.values()) if (work.state !== 'incomplete') dropTransfer(work.id)
 }
@@ -226,7 +274,7 @@ function hasFilesToSend({ upload }: Work): boolean {
   return upload.items.some((item) => !item.isDone && isAtHand(item))
 }
 
-/** The missing files that the page can't read. */
+/** Returns the files that still need uploading but that the page can no longer read. */
 function lostItems({ upload }: Work): UploadItem[] {
   return upload.items.filter((item) => item.kind === 'file' && !item.isDone && !isAtHand(item))
 }
@@ -253,7 +301,7 @@ function next(): void {
     if (work.state !== 'running') continue
     if (work.phase === 'unprepared' && work.running.size === 0) void prepare(work)
     if (work.phase !== 'sending') continue
-    // Files need their folders.
+    // Wait for a folder to be created before sending the files that may belong in it.
     const isCreatingFolder = () => [...work.running.keys()].some(({ kind }) => kind === 'folder')
     while (running < destination.runningMax && work.waiting.length > 0 && !isCreatingFolder()) {
       void send(work, work.waiting.pop()!)
@@ -262,7 +310,7 @@ function next(): void {
   }
 }
 
-/** Finds out what is still missing, and queues the items that the page can read. */
+/** Works out which items still need uploading, and queues those that the page can read. */
 async function prepare(work: Work): Promise<void> {
   const { upload } = work
   work.phase = 'preparing'
@@ -276,7 +324,7 @@ async function prepare(work: Work): Promise<void> {
     const queue = upload.items.filter(
       (item) => !item.isDone && isAtHand(item) && !work.conflicts.has(item),
     )
-    // Files that have failed come last, so that one which is too large doesn't block the others.
+    // Queue previously failed files last, so that an oversized file doesn't block the others.
     const rank = ({ kind, problem }: UploadItem) => (kind === 'folder' ? 0 : problem ? 2 : 1)
     work.waiting = queue.sort((a, b) => rank(a) - rank(b)).reverse()
   } catch (error) {
@@ -287,7 +335,7 @@ async function prepare(work: Work): Promise<void> {
   next()
 }
 
-/** Marks the finished items that have been deleted from the destination as missing again. */
+/** Marks uploaded items as missing again if they have since been deleted from the destination. */
 async function recheck(work: Work): Promise<void> {
   const done = work.upload.items.filter(({ isDone }) => isDone)
   const remaining = new Set(await destination.findRemaining(work.upload.folder, done))
@@ -305,7 +353,8 @@ async function send(work: Work, item: UploadItem): Promise<void> {
     const isKnown = await destination.send(work.upload.folder, item, {
       signal: controller.signal,
       onProgress: (sentBytes) => {
-        // The first progress event may include bytes that an earlier attempt has sent.
+        // Leave the first progress event out of the speed, because it may include bytes from an
+        // earlier attempt.
         if (isContinued) countSpeed(sentBytes - (work.partial.get(item) ?? 0))
         isContinued = true
         work.partial.set(item, sentBytes)
@@ -329,7 +378,7 @@ async function send(work: Work, item: UploadItem): Promise<void> {
 }
 
 async function handleFailure(work: Work, item: UploadItem, error: ApiError): Promise<void> {
-  // The browser reports a file that it can't read like a lost connection.
+  // Browsers report an unreadable file as a network error, so check the file first.
   if (item.file !== undefined && !(await isReadable(item.file))) {
     delete item.file
     item.problem = UNREADABLE
@@ -343,7 +392,7 @@ async function handleFailure(work: Work, item: UploadItem, error: ApiError): Pro
 }
 
 function isReadable(file: File): Promise<boolean> {
-  // An empty slice doesn't touch the disk.
+  // Read one byte, because an empty slice wouldn't touch the disk.
   return (file.size === 0 ? file : file.slice(0, 1)).arrayBuffer().then(
     () => true,
     () => false,

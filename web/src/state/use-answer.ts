@@ -1,19 +1,22 @@
-/** Reads something from the node for a component. What was read before stays until the new answer is there. */
+/** A React hook for fetching data from the node. */
 import { useEffect, useState } from 'react'
 import { ApiError } from '../api/rpc'
 import { readErrorOf } from './actions'
 
 export interface Answer<T> {
   value?: T
-  /** Why it could not be read. */
+  /** User-facing error message, if the last request failed. */
   error?: string
-  /** Reads it again. */
+  /** Fetches the data again. */
   read(): void
 }
 
 /**
- * @param key the answer is read again when this changes
- * @param everyMs the answer is also read again after this time. 0: never
+ * Fetches data for a component by calling `ask`. The previous value stays available until the new
+ * response arrives.
+ *
+ * @param key triggers a new request when it changes
+ * @param everyMs the polling interval, or 0 to disable polling
  */
 export function useAnswer<T>(
   ask: (signal: AbortSignal) => Promise<T>,

@@ -1,4 +1,4 @@
-/** Where alerts go: by mail, and to a webhook. Only for admins. */
+/** The Alerts settings page, available only to admins. */
 import { useState } from 'react'
 import {
   type AlertChannel,
@@ -20,6 +20,7 @@ const KINDS = [
   ['webhook', 'To a webhook'],
 ] as const
 
+/** Lists the email and webhook alert channels, and lets an admin add, test and remove them. */
 export function AlertChannels({ watched: { nodes } }: PageProps) {
   const { value: channels, error, read } = useAnswer(listAlertChannels, '', EVERY_MS)
   const [isAdding, setAdding] = useState(false)

@@ -1,4 +1,4 @@
-/** Shows the problems that a person should look at. */
+/** Shows the problems that need the user's attention. */
 
 import { completeCommands } from '../../../src/base/command-form'
 import type { Alert } from '../api/monitor'
@@ -7,6 +7,7 @@ import { useIsAdmin } from '../state/person'
 import { Icon } from '../ui/icons'
 import { capitalised } from './sentence'
 
+/** Lists active alerts, each with advice and, where possible, a link to the relevant page. */
 export function Alerts({ alerts }: { alerts: readonly Alert[] }) {
   const form = useCommandForm()
   const isAdmin = useIsAdmin()

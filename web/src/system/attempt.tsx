@@ -1,4 +1,7 @@
-/** Forms whose calls take a while and may fail outside of the node: at a store, or a mail server. */
+/**
+ * Building blocks for forms whose requests are slow and can fail in an external service, such as an
+ * S3 store or a mail server.
+ */
 import { type ComponentProps, type FormEvent, type ReactNode, useState } from 'react'
 import { commandsIn, completeCommands } from '../../../src/base/command-form'
 import { type ApiError, apiErrorOf } from '../api/rpc'
@@ -7,7 +10,10 @@ import { useIsAdmin } from '../state/person'
 import { Icon } from '../ui/icons'
 import { capitalised } from './sentence'
 
-/** Runs one piece of work at a time, and keeps its error until the next one. */
+/**
+ * Runs one async action at a time, and tracks whether it is busy. An error is kept until the next
+ * attempt.
+ */
 export function useAttempt() {
   const [{ isBusy, error }, setState] = useState<{ isBusy: boolean; error?: ApiError }>({
     isBusy: false,
@@ -20,7 +26,7 @@ export function useAttempt() {
       (thrown) => setState({ isBusy: false, error: apiErrorOf(thrown) }),
     )
   }
-  /** Returns the `onSubmit` of a form. */
+  /** Wraps an action in an `onSubmit` handler that passes it the form's field values. */
   const submit =
     (work: (text: FieldText) => Promise<unknown>) => (event: FormEvent<HTMLFormElement>) => {
       event.preventDefault()
@@ -30,9 +36,10 @@ export function useAttempt() {
   return { isBusy, error, run, submit, forget: () => setState({ isBusy }) }
 }
 
-/** Returns the value of a field by its name, without spaces at its ends unless `isExact`. */
+/** Returns the value of a form field by name. The value is trimmed unless `isExact` is set. */
 export type FieldText = (name: string, options?: { isExact: boolean }) => string
 
+/** Captures a form's current values, and returns a function that looks them up by field name. */
 export function textOf(form: HTMLFormElement): FieldText {
   const fields = new FormData(form)
   return (name, options) => {
@@ -41,10 +48,17 @@ export function textOf(form: HTMLFormElement): FieldText {
   }
 }
 
-/** A flag at the end of a hint. The forms have fields in their place. */
+/**
+ * Matches a CLI flag at the end of a hint. It is stripped because the forms have fields instead of
+ * flags.
+ */
 const FLAG = /: --[\w-]+ [A-Z]+$/
 
-/** What has failed, and what to do about it. @param children are shown at its end */
+/**
+ * Shows an error message and, for admins, the hint on how to fix it.
+ *
+ * @param children extra content to show after the message
+ */
 export function Failure({
   error,
   children,
@@ -56,7 +70,7 @@ export function Failure({
   const isAdmin = useIsAdmin()
   if (error === undefined) return null
   const advice = isAdmin ? error.hint.replace(FLAG, '') : ''
-  // A full stop would be copied with a command.
+  // Omit the final period after a command, because it could be copied along with the command.
   const end = advice === '' || commandsIn(advice).length > 0 ? '' : '.'
   const hint = completeCommands(advice, form) + end
   return (
@@ -73,7 +87,10 @@ interface FieldProps extends ComponentProps<'input'> {
   label: string
 }
 
-/** For names, addresses and secrets, which the browser must neither correct nor remember. */
+/**
+ * Renders a labelled input for names, addresses and secrets, with autocorrect and autocomplete
+ * turned off.
+ */
 export function Field({ label, ...input }: FieldProps) {
   return (
     <label>
@@ -90,7 +107,9 @@ export function Field({ label, ...input }: FieldProps) {
   )
 }
 
-/** A button that keeps the focus while its work runs. */
+/**
+ * Renders a submit button. It uses `aria-disabled` while busy, so that it keeps the keyboard focus.
+ */
 export function Submit({ isBusy, children }: { isBusy: boolean; children: ReactNode }) {
   return (
     <button type="submit" className="btn main" aria-disabled={isBusy}>
@@ -106,6 +125,7 @@ interface ChoiceProps<Value> {
   onChange(value: NoInfer<Value>): void
 }
 
+/** Renders a group of radio buttons. The legend is visible only to screen readers. */
 export function Choice<Value extends string>({
   legend,
   options,

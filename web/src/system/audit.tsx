@@ -1,4 +1,4 @@
-/** The page with the audit log of the cluster and of this node. Only for admins. */
+/** The Audit log page, available only to admins. */
 import { useState } from 'react'
 import { type AuditEntry, listAudit } from '../api/people'
 import { nameOf, report } from '../state/actions'
@@ -7,6 +7,10 @@ import { useAnswer } from '../state/use-answer'
 import { formatExactTime, formatTime, plural } from '../ui/format'
 import type { PageProps } from './pages'
 
+/**
+ * Shows the audit log of the cluster and of this node, with filters for the user and for denied
+ * attempts.
+ */
 export function Audit({ watched: { cluster, nodes } }: PageProps) {
   const [who, setWho] = useState('')
   const [refusedOnly, setRefusedOnly] = useState(false)
@@ -92,7 +96,7 @@ export function Audit({ watched: { cluster, nodes } }: PageProps) {
 const RESULTS: Record<string, string> = {
   UNAUTHENTICATED: 'refused',
   PERMISSION_DENIED: 'refused',
-  // The client ended the call, for example when it had what it wanted.
+  // The client cancelled the call, for example because it had received all that it needed.
   CANCELLED: 'ended early',
 }
 
@@ -126,7 +130,7 @@ function Row({ entry }: { entry: AuditEntry }) {
   )
 }
 
-/** `NamespaceService/RemovePath` → `Remove path:` */
+/** Converts an API method name to a label: `NamespaceService/RemovePath` becomes `Remove path`. */
 function actionOf(method: string): string {
   const words = method
     .split('/')

@@ -1,4 +1,4 @@
-/** The vaults, with their state and snapshots. `#system/backup/new` sets one up. Only for admins. */
+/** The Backup page, available only to admins. */
 import { useState } from 'react'
 import { needsClone } from '../../../src/base/command-form'
 import { ApiError } from '../api/rpc'
@@ -26,6 +26,10 @@ import { factsOf } from './vaults'
 const EVERY_MS = 2_000
 const FIRST_SNAPSHOTS = 5
 
+/**
+ * Lists the vaults with their status and snapshots. At `#system/backup/new`, shows the setup wizard
+ * instead.
+ */
 export function Backup({ watched, subject }: PageProps) {
   const isNew = subject === 'new'
   return (
@@ -151,7 +155,8 @@ function Snapshots({ vault }: { vault: Vault }) {
   const [isAll, setAll] = useState(false)
   const { value, error, read } = useAnswer(
     (signal) =>
-      // The store's refusal has the same code as a cluster without a quorum.
+      // Drop the error code, because a failure of the store has the same code as a lost quorum and
+      // would get the wrong message.
       listSnapshots(name, signal).catch(({ message }) => Promise.reject(new ApiError('', message))),
     `${vault.newestId} ${vault.snapshots}`,
   )

@@ -1,4 +1,4 @@
-/** The signed blocks of the history, which can be verified with one click. */
+/** The History page of the settings. */
 import { useState } from 'react'
 import {
   type HistoryCheck,
@@ -17,6 +17,9 @@ import { Icon } from '../ui/icons'
 
 const SHOWN_MAX = 100
 
+/**
+ * Lists the history's signed blocks and its retention policy, and lets admins verify the blocks.
+ */
 export function Blocks() {
   const { value: blocks, error, read } = useAnswer((signal) => listBlocks({ signal }), '')
   const { value: retention } = useAnswer((signal) => readRetention({ signal }), '')
@@ -138,7 +141,10 @@ const PERIODS = [
   ['monthlyMs', 'one each month'],
 ] as const
 
-/** Kept: all states for 2 days, one each day for 30 days. */
+/**
+ * Describes the retention policy, for example "Retention: all states for 2 days, one per day for 30
+ * days."
+ */
 function keptFor(retention: Retention): string {
   const kept = PERIODS.flatMap(([field, what]) => {
     const days = Math.round(retention[field] / DAY_MS)

@@ -1,4 +1,4 @@
-/** Charts that share one time range and one crosshair. */
+/** Time series charts that share one time range and one crosshair. */
 import { type ReactNode, useState } from 'react'
 import { readSamples, type Sample } from '../api/monitor'
 import { KeptStore, useStore } from '../state/store'
@@ -14,11 +14,15 @@ const RANGES = [
 ] as const
 
 const range = new KeptStore<number>('chart-range', HOUR_MS)
-/** A new sample is made this often in the shortest range. */
+/** Minimum polling interval, which matches the sampling interval of the shortest range. */
 const READ_EVERY_MS = 10_000
 const RANGE_STEPS = 360
 
-/** @param children further panels beside the charts */
+/**
+ * Shows the traffic and write latency charts, with a selector for the time range.
+ *
+ * @param children additional panels to show beside the charts
+ */
 export function Charts({ children }: { children: ReactNode }) {
   const rangeMs = useStore(range)
   const [cursorMs, setCursor] = useState<number>()
@@ -74,16 +78,16 @@ export function Charts({ children }: { children: ReactNode }) {
 
 interface ChartProps {
   title: string
-  /** The names of the two lines. */
+  /** Legend labels for the two lines. */
   lines: readonly [string, string]
   values(sample: Sample): readonly [number, number]
   format(value: number): string
-  /** The highest grid line is never below this. */
+  /** Minimum value for the top of the y-axis. */
   smallest: number
   samples: readonly Sample[]
   stepMs: number
   rangeMs: number
-  /** The time under the pointer, in all charts. */
+  /** Time under the pointer, shared by all charts. */
   cursorMs: number | undefined
   onCursor(ms: number | undefined): void
 }
@@ -102,7 +106,7 @@ function Chart(props: ChartProps) {
     samples
       .map((sample, at) => {
         const before = samples[at - 1]
-        // Nothing was measured while the node was off, so the line has a gap.
+        // Leave a gap where there are no samples because the node was off.
         const isConnected = before && sample.timeMs - before.timeMs < 3 * stepMs
         const y = yOf(values(sample)[line]).toFixed(1)
         return `${isConnected ? 'L' : 'M'}${xOf(sample.timeMs).toFixed(1)} ${y}`
@@ -171,7 +175,7 @@ function nearest(samples: readonly Sample[], ms: number): Sample | undefined {
   return best
 }
 
-/** The next of 1, 2, 5, 10, 20, 50… */
+/** Rounds a value up to the next number in the series 1, 2, 5, 10, 20, 50… */
 function niceTop(value: number): number {
   const power = 10 ** Math.floor(Math.log10(value))
   return [1, 2, 5, 10].map((step) => step * power).find((step) => step >= value) ?? value

@@ -1,4 +1,4 @@
-/** What the files still lack, each with the way to add it. Only for admins. */
+/** The checklist of safeguards on the overview, shown only to admins. */
 import { useState } from 'react'
 import { listSafeguards, type Safeguard } from '../api/safeguards'
 import { SecondMachine } from '../pages/second-machine'
@@ -19,6 +19,9 @@ const TITLES: Record<string, string> = {
 
 const STATES: Record<string, string> = { missing: 'missing', weak: 'not enough', done: 'done' }
 
+/**
+ * Lists the recommended safeguards with their status, and a button to set up or review each one.
+ */
 export function Checklist({ watched: { nodes } }: { watched: Watched }) {
   const { value: safeguards } = useAnswer(listSafeguards, '', EVERY_MS)
   const [isInviting, setInviting] = useState(false)

@@ -1,4 +1,7 @@
-/** A drill: a node acts as if it had failed for a short time, so that people see what the others do. */
+/**
+ * Failure drills, in which a node briefly behaves as if it had failed so that admins can see how
+ * the cluster reacts.
+ */
 import { useState } from 'react'
 import { type FailureOutcome, type NodeState, runDrill } from '../api/monitor'
 import { report } from '../state/actions'
@@ -11,11 +14,14 @@ import { absenceOf } from './node-card'
 interface Drill {
   peerId: string
   untilMs: number
-  /** Since when the node was online before the drill. */
+  /**
+   * The node's `stateSinceMs` before the drill. Once that value changes, the node has gone offline
+   * or come back.
+   */
   onlineSinceMs: number
 }
 
-/** The last drill that was started on this page. */
+/** The most recent drill that was started from this page. */
 const drill = new Store<Drill | undefined>(undefined)
 
 interface DrillButtonProps {
@@ -24,6 +30,10 @@ interface DrillButtonProps {
   isOwn: boolean
 }
 
+/**
+ * Renders the button that starts a drill. It is disabled for the connected node, and if the drill
+ * would leave the cluster without a quorum or redundancy.
+ */
 export function DrillButton({ node, outcome, isOwn }: DrillButtonProps) {
   const [isStarting, setStarting] = useState(false)
   const { votersLeft, votersNeeded, failuresTolerated } = outcome
@@ -56,7 +66,7 @@ export function DrillButton({ node, outcome, isOwn }: DrillButtonProps) {
   )
 }
 
-/** Says how the drill with this node goes, until it is back. */
+/** Shows the progress of this node's drill, if one was started from this page. */
 export function DrillNote({ node }: { node: NodeState }) {
   const running = useStore(drill)
   if (running?.peerId !== node.peerId) return null

@@ -1,4 +1,4 @@
-/** Names the files that are lost, that can't be read now, or that have no copy to spare. */
+/** Lists the files that are lost, are currently unreadable, or have no redundancy. */
 import { type EndangeredFile, readEndangered } from '../api/monitor'
 import { useAnswer } from '../state/use-answer'
 import { ForAdmins } from '../ui/allowed'
@@ -14,7 +14,10 @@ const STATES = {
   'at-risk': 'No copy to spare',
 }
 
-/** The node reads the whole namespace for this list. It is read again when `situation` changes. */
+/**
+ * Shows the most endangered files. Building the list scans the whole namespace, so it is refreshed
+ * only every five minutes or when `situation` changes.
+ */
 export function Endangered({ situation }: { situation: string }) {
   const { value } = useAnswer(
     (signal) => readEndangered(SHOWN_MAX, signal),

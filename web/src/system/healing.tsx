@@ -1,4 +1,4 @@
-/** What the cluster does to keep all files: missing copies, the regular check, and how the nodes agree. */
+/** The Healing page, which shows what the cluster is doing to keep files safe. */
 
 import { useState } from 'react'
 import { majorityOf } from '../../../src/base/majority'
@@ -14,6 +14,7 @@ import { formatBytes, formatDuration, formatTimeInSentence, plural } from '../ui
 import { Icon } from '../ui/icons'
 import type { PageProps } from './pages'
 
+/** Shows the progress of replication and of the scrub, and the state of Raft consensus. */
 export function Healing({ watched }: PageProps) {
   return (
     <>
@@ -82,10 +83,10 @@ function namesOf(peerIds: readonly string[], nodes: readonly NodeState[]): strin
   return named.map((node) => titleOf(node)).join(', ')
 }
 
-/** How often the progress of the regular check is read. It takes weeks. */
+/** Polling interval for the scrub's progress. It is long because a scrub takes weeks. */
 const SCRUB_EVERY_MS = 60_000
 
-/** The regular check of the node that the browser is connected to. */
+/** Shows and controls the scrub of the node that the browser is connected to. */
 function Check({ watched: { cluster, nodes } }: { watched: Watched }) {
   const { value: scrub, read } = useAnswer((signal) => readScrub({ signal }), '', SCRUB_EVERY_MS)
   const [running, setRunning] = useState<CheckProgress>()
@@ -150,7 +151,10 @@ function Check({ watched: { cluster, nodes } }: { watched: Watched }) {
   )
 }
 
-/** The members of the consensus. Their progress is asked for only while the page is open. */
+/**
+ * Shows each Raft member's role and replication lag. The data is fetched only while this page is
+ * open.
+ */
 function Agreement({ watched: { cluster, nodes } }: { watched: Watched }) {
   const states = nodes.map(({ peerId, state, role }) => `${peerId} ${state} ${role}`).join()
   const key = `${cluster.term} ${cluster.leader} ${states}`

@@ -1,12 +1,13 @@
-/** The time of a round trip between all pairs of nodes. */
+/** The latency table on the overview. */
 import { titleOf, type Watched } from '../state/cluster'
 import { formatLatency, linksOf } from './topology'
 
-/** More columns don't fit. */
+/** Maximum number of nodes for which the table is shown, because more columns wouldn't fit. */
 const NODES_MAX = 8
-/** From this time on, nodes are far from each other. */
+/** Round-trip time at or above which a pair of nodes is highlighted as far apart. */
 const FAR_MS = 5
 
+/** Shows the round-trip time between each pair of nodes as a matrix. */
 export function Latency({ watched: { nodes } }: { watched: Watched }) {
   const links = linksOf(nodes)
   if (nodes.length < 2 || nodes.length > NODES_MAX) return null

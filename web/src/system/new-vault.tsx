@@ -1,6 +1,8 @@
 /**
- * Sets up a vault: tests the store, shows the 24 words, and asks for three of them. Only then is the vault added, so no
- * backup depends on words that nobody has. They are made here, and the node gets only their public key.
+ * The backup setup wizard. It tests the store, shows the 24 recovery words, and asks the user to
+ * confirm three of them. The vault is added only after that, so no backup depends on words that
+ * nobody wrote down. The words are generated in the browser, and the node receives only their
+ * public key.
  */
 import { useEffect, useRef, useState } from 'react'
 import { ApiError } from '../api/rpc'
@@ -9,21 +11,25 @@ import { titleOf, type Watched } from '../state/cluster'
 import { Icon } from '../ui/icons'
 import { Choice, Failure, Field, type FieldText, Submit, textOf, useAttempt } from './attempt'
 
-/** A store that has passed the test. */
+/** The wizard's state after the store has passed its test. */
 interface Tested {
   request: VaultRequest
   words: string[]
-  /** The positions of the words that are asked for. */
+  /** Indexes of the words that the user must confirm. */
   asked: number[]
   isOnOwnDisk: boolean
 }
 
+/**
+ * Guides an admin through adding a vault: choosing the store, writing down the recovery words, and
+ * confirming them.
+ */
 export function NewVault({ watched, onAdded }: { watched: Watched; onAdded(): void }) {
   const [step, setStep] = useState<'store' | 'words' | 'check'>('store')
   const [tested, setTested] = useState<Tested>()
   return (
     <>
-      {/* It keeps what was typed, for the way back. */}
+      {/* Hide the form instead of unmounting it, so that going back keeps its values. */}
       <div hidden={step !== 'store'}>
         <StoreForm
           watched={watched}
@@ -51,7 +57,10 @@ const PLACES = [
 
 interface StoreFormProps {
   watched: Watched
-  /** Those that were shown already. They may be on paper. */
+  /**
+   * Recovery words that were already shown. They are reused because the user may have written them
+   * down.
+   */
   words: string[] | undefined
   onTested(tested: Tested): void
 }
@@ -133,6 +142,7 @@ function StoreForm({ watched: { cluster, nodes }, words: shown, onTested }: Stor
   )
 }
 
+/** Renders the fields for an S3 access key and secret key. */
 export function LoginFields() {
   return (
     <div className="pair">
@@ -142,6 +152,7 @@ export function LoginFields() {
   )
 }
 
+/** Reads the S3 credentials from a form that contains {@link LoginFields}. */
 export function loginIn(text: FieldText) {
   return { accessKeyId: text('accessKeyId'), secretAccessKey: text('secretAccessKey') }
 }
@@ -153,7 +164,7 @@ function bucketIn(text: FieldText): VaultOptions {
       `“${bucket}” can’t be a bucket`,
       'its name has only letters, digits, dots and hyphens',
     )
-  // Providers often show their address without a scheme.
+  // Default to HTTPS, because providers often show their endpoint without a scheme.
   const endpoint = text('endpoint').replace(/^(?!\w+:\/\/|$)/, 'https://')
   const [region, ca] = [text('region'), text('ca')]
   return { location: `s3://${bucket}`, endpoint, region, ca, login: loginIn(text) }
@@ -245,7 +256,10 @@ function WordCheck(props: Tested & { onBack(): void; onAdded(): void }) {
   )
 }
 
-/** Takes the focus, because the button that had it is gone. */
+/**
+ * Renders the heading of a wizard step and focuses it, because the previously focused button is
+ * gone.
+ */
 function Step(props: { number: number; title: string; children: React.ReactNode }) {
   const { number, title, children } = props
   const heading = useRef<HTMLHeadingElement>(null)

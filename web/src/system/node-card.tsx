@@ -1,4 +1,4 @@
-/** A node with its disks, as the overview shows it. */
+/** The node cards on the overview. */
 import type { DiskState, NodeState } from '../api/monitor'
 import { titleOf } from '../state/cluster'
 import { Bar } from '../ui/blocks'
@@ -7,13 +7,17 @@ import { Icon } from '../ui/icons'
 
 const ICONS = { 'full-time': 'node', 'part-time': 'laptop', witness: 'vote' }
 
-/** `away since Wed, 18:40`, or undefined if the node answers. */
+/**
+ * Describes why a node is unavailable, such as `joining` or `offline since Wed, 18:40`. Returns
+ * undefined if it is online.
+ */
 export function absenceOf({ state, stateSinceMs }: NodeState): string | undefined {
   if (state === 'joining') return 'joining'
   if (state !== 'offline' && state !== 'suspect') return undefined
   return `away since ${formatTimeInSentence(stateSinceMs)}`
 }
 
+/** Renders a card with a node's name, status and disk usage, which links to the node's page. */
 export function NodeCard({ node, isLeader }: { node: NodeState; isLeader: boolean }) {
   const { kind, state, usedBytes = 0, capacityBytes = 0, disks } = node
   const absence = absenceOf(node)
@@ -40,6 +44,7 @@ export function NodeCard({ node, isLeader }: { node: NodeState; isLeader: boolea
   )
 }
 
+/** Renders the tags for a node's role and state, such as "leader", "spare" or "draining". */
 export function NodeTags({ node, isLeader }: { node: NodeState; isLeader: boolean }) {
   const { kind, state } = node
   return (
@@ -52,6 +57,7 @@ export function NodeTags({ node, isLeader }: { node: NodeState; isLeader: boolea
   )
 }
 
+/** Shows a disk's used space as a bar. */
 export function DiskBar({
   disk,
   title,

@@ -1,4 +1,4 @@
-/** One node: what its failure would mean, its disks, and what the cluster uses it for. */
+/** The settings page for a single node. */
 import { useState } from 'react'
 import type { DiskState, NodeState } from '../api/monitor'
 import { drainNode, onlyCopiesOn, removeNode, undrainNode } from '../api/nodes'
@@ -18,6 +18,7 @@ import { capitalised } from './sentence'
 import { Space } from './space'
 import { WhatIf } from './what-if'
 
+/** Shows a node's status, disks and settings, and what would happen if it failed. */
 export function NodePage({ node, watched }: { node: NodeState; watched: Watched }) {
   const { cluster } = watched
   return (
@@ -125,7 +126,10 @@ interface RemovalProps {
   onClose(): void
 }
 
-/** Files are moved away first, so that removing a node never makes them less safe. */
+/**
+ * Renders the dialog for removing a node. An online node must be drained first, so that removing it
+ * doesn't reduce redundancy.
+ */
 function Removal({ node, isOwn, hasFiles, onDrain, onClose }: RemovalProps) {
   const name = titleOf(node)
   if (isOwn) {
@@ -276,7 +280,7 @@ function Disks({ node }: { node: NodeState }) {
 
 const HOURS_OF_YEAR = 8766
 
-/** Temperature and age of the drive, if they are known. */
+/** Returns a disk's temperature and power-on time as text, omitting any that is unknown. */
 function driveFacts({ celsius, hoursOn }: DiskState): string[] {
   const age = `${(hoursOn / HOURS_OF_YEAR).toFixed(1)} years on`
   return [...(celsius > 0 ? [`${celsius} °C`] : []), ...(hoursOn > 0 ? [age] : [])]

@@ -1,4 +1,4 @@
-/** Changes the name, the zone and the task of a node. */
+/** The settings section of a node's page. */
 import { useState } from 'react'
 import type { NodeState } from '../api/monitor'
 import { type NodeSettings, setNode } from '../api/nodes'
@@ -11,6 +11,7 @@ const KINDS = [
   ['witness', 'votes, stores nothing'],
 ] as const
 
+/** Renders the form for changing a node's name, zone and kind. */
 export function NodeSettingsForm({ node }: { node: NodeState }) {
   const { name, zone, kind } = node
   const [changes, setChanges] = useState<NodeSettings>({})

@@ -1,4 +1,4 @@
-/** All nodes as a table. */
+/** The Nodes page. */
 import { isOlderVersion, newestVersion } from '../../../src/base/versions'
 import { titleOf } from '../state/cluster'
 import { Bar } from '../ui/blocks'
@@ -7,6 +7,7 @@ import { absenceOf, NodeTags } from './node-card'
 import { NodePage } from './node-page'
 import type { PageProps } from './pages'
 
+/** Shows a table of all nodes or, if `subject` is a node's peer id, that node's page. */
 export function Nodes({ watched, subject }: PageProps) {
   const { cluster, nodes } = watched
   const chosen = nodes.find(({ peerId }) => peerId === subject)

@@ -1,4 +1,4 @@
-/** The whole cluster at a glance: how safe the files are, how much room there is, and all nodes. */
+/** The Overview page of the settings. */
 
 import { useState } from 'react'
 import type { ClusterFiles, ClusterState, NodeState } from '../api/monitor'
@@ -22,6 +22,7 @@ import { Topology } from './topology'
 import { Vaults } from './vaults'
 import { WorthKnowing } from './worth-knowing'
 
+/** Summarizes the whole cluster: file safety, alerts, free space, nodes and traffic. */
 export function Overview({ watched }: PageProps) {
   const { cluster, nodes } = watched
   const { files, leader } = cluster
@@ -93,7 +94,7 @@ function Sentence({ files, spares }: Pick<ClusterState, 'files' | 'spares'>) {
   )
 }
 
-/** What is still to be copied, with the time left. */
+/** Shows how much data is still to be replicated, and the estimated time remaining. */
 function Progress({ files }: { files: ClusterFiles }) {
   const { leftBytes, rateBytesPerSecond, secondsLeft } = files
   return (
@@ -133,7 +134,7 @@ function Figures({ watched }: { watched: Watched }) {
   const all = sum(({ capacityBytes }) => capacityBytes)
   const used = sum(({ usedBytes }) => usedBytes)
   const isAway = ({ state }: NodeState) => state === 'offline' || state === 'suspect'
-  // A node that is away still has the rates of its last report.
+  // Exclude offline nodes, which still carry the rates from their last report.
   const rate = (value: (node: NodeState) => number) =>
     sum((node) => (isAway(node) ? 0 : value(node)))
   const incoming = rate(({ clientInRate }) => clientInRate)

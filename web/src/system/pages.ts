@@ -1,4 +1,4 @@
-/** The list of pages about the system, in the order of the navigation. A phone shows the first five without scrolling. */
+/** The settings pages, in navigation order. A phone shows the first five without scrolling. */
 import type { ComponentType } from 'react'
 import type { Watched } from '../state/cluster'
 import { AlertChannels } from './alert-channels'
@@ -15,20 +15,24 @@ import { Workers } from './workers'
 
 export interface PageProps {
   watched: Watched
-  /** The part of the address after the page, for example the id of a node. */
+  /** The part of the URL after the page's name, such as a node's peer id. */
   subject: string
 }
 
 interface SystemPage {
-  /** Its part of the address: `#system/<name>`. */
+  /** The page's name in the URL: `#system/<name>`. */
   name: string
   title: string
   icon: string
   Content: ComponentType<PageProps>
-  /** Whether the navigation contains the page now. @default always */
+  /**
+   * Returns whether the page currently appears in the navigation.
+   *
+   * @default always
+   */
   isShown?(watched: Watched): boolean
   isForAdmins?: boolean
-  /** The number beside the title. */
+  /** Returns the number to show beside the page's title in the navigation. */
   count?(watched: Watched): number
 }
 

@@ -1,4 +1,4 @@
-/** The people who may use the drive, with their roles and folders. Only for admins. */
+/** The People page, available only to admins. */
 import { type FormEvent, type ReactNode, useState } from 'react'
 import { ownFolderOf, writablePaths } from '../../../src/base/write-scope'
 import { endTokensOf, listTokensOf } from '../api/account'
@@ -32,16 +32,20 @@ const ROLE_NAMES: Record<Role, string> = {
   admin: 'also manages people and nodes',
 }
 
-/** An admin manages the whole drive. */
+/** Folder permissions for an admin, who always has access to the whole drive. */
 const WHOLE_DRIVE = foldersOf([{ path: '/', isReadOnly: false }])
 
-/** A password that the node has chosen. It is shown once. */
+/** A password that the node generated, along with its login details. It is shown only once. */
 interface Chosen {
   name: string
   password: string
   address: Address
 }
 
+/**
+ * Lists the users with their roles, folders and quotas, and lets an admin invite, edit and remove
+ * them.
+ */
 export function People() {
   const { value: users, error, read } = useAnswer((signal) => listUsers({ signal }), '')
   const quotas = useAnswer((signal) => listQuotas({ signal }), '')
@@ -113,7 +117,10 @@ interface SpaceProps {
   onChanged(): void
 }
 
-/** Limits belong to folders, so only a person with one writable folder can have one. */
+/**
+ * Shows and edits a user's quota. Quotas apply to folders, so this works only for users with
+ * exactly one writable folder.
+ */
 function Space({ user, quotas, onChanged }: SpaceProps) {
   const { name } = user
   if (user.role === 'admin') return null
@@ -145,7 +152,7 @@ interface RowProps {
 function Row({ user, children, onChange, onRemoved }: RowProps) {
   const { name, role } = user
   const [isRemoving, setRemoving] = useState(false)
-  // Admins who demote or remove themselves could leave the drive without any.
+  // Admins can't demote or remove themselves, because that could leave the drive without an admin.
   const isSelf = useStore(person).user === name
   const remove = () =>
     removeUser(name).then(() => {
@@ -217,7 +224,10 @@ function Row({ user, children, onChange, onRemoved }: RowProps) {
   )
 }
 
-/** Saves each finished change of the folders. Refused changes stay in the editor, so that they can be corrected. */
+/**
+ * Edits a user's folders and saves each completed edit. Rejected edits stay in the editor so that
+ * they can be corrected.
+ */
 function SavedFolders({ user, onChange }: Pick<RowProps, 'user' | 'onChange'>) {
   const { name, role } = user
   const saved = JSON.stringify(foldersOf(linesOf(user)))
@@ -247,7 +257,7 @@ function Invite({ onChange, taken }: Pick<RowProps, 'onChange'> & { taken: reado
   const name = typedName.trim().toLowerCase()
   const ownFolder = (name: string) => (name === '' ? '' : ownFolderOf(name))
   const lines = edited ?? [{ path: ownFolder(name), isReadOnly: false }]
-  // The person's own folder follows the name until it is edited.
+  // Keep the user's home folder in sync with the name until the folder is edited by hand.
   const rename = (text: string) => {
     const path = ownFolder(text.trim().toLowerCase())
     const [first, ...others] = lines
@@ -258,7 +268,7 @@ function Invite({ onChange, taken }: Pick<RowProps, 'onChange'> & { taken: reado
     event.preventDefault()
     const folders = role === 'admin' ? WHOLE_DRIVE : foldersOf(lines)
     if (taken.includes(name)) return showToast(`There is already a person called ${name}`)
-    // Without folders, the node would grant the whole drive.
+    // With an empty folder list, the node would grant access to the whole drive.
     if (folders.paths.length === 0) return showToast(`Choose a folder for ${name}`)
     if (!(await onChange({ name, role, ...folders, isNew: true, newPassword: true }))) return
     setName('')
@@ -304,7 +314,10 @@ function Invite({ onChange, taken }: Pick<RowProps, 'onChange'> & { taken: reado
   )
 }
 
-/** Somebody who knew the old password may have created a token. */
+/**
+ * Offers to revoke a user's tokens after a password reset, because someone who knew the old
+ * password may have created one.
+ */
 function OldTokens({ name }: { name: string }) {
   const { value: tokens = [], read } = useAnswer((signal) => listTokensOf(name, { signal }), name)
   if (tokens.length === 0) return null

@@ -1,4 +1,4 @@
-/** The editor for a person's folders, each of which the person may change or only read. */
+/** The editor for the folders that a user can access. */
 import { useId, useState } from 'react'
 import type { Folders } from '../../../src/base/write-scope'
 import { listFolder, parentOf } from '../api/drive'
@@ -7,17 +7,21 @@ import { useAnswer } from '../state/use-answer'
 import { folderIn } from '../ui/folder-list'
 import { Icon } from '../ui/icons'
 
-/** One line of the editor. `path` is the text as it was typed, and may be empty. */
+/** One row of the folder editor. `path` is the text exactly as typed, and may be empty. */
 export interface FolderLine {
   readonly path: string
   readonly isReadOnly: boolean
 }
 
+/** Converts a user's folder permissions to editor rows. */
 export function linesOf({ paths, readOnlyPaths = [] }: Folders): FolderLine[] {
   return paths.map((path) => ({ path, isReadOnly: readOnlyPaths.includes(path) }))
 }
 
-/** Converts lines to the fields of `setUser`. Empty lines are ignored, and a folder that is listed twice stays read-only. */
+/**
+ * Converts editor rows to the folder fields of `setUser`. Empty rows are ignored, and a folder that
+ * is listed twice is read-only if either row says so.
+ */
 export function foldersOf(lines: readonly FolderLine[]) {
   const pathsOf = (some: readonly FolderLine[]) => [
     ...new Set(some.filter(({ path }) => path.trim() !== '').map(({ path }) => folderIn(path))),
@@ -33,12 +37,15 @@ interface PersonFoldersProps {
   label: string
   role: Role
   lines: readonly FolderLine[]
-  /** For a new person, each line says whether its folder exists, which shows typing errors. */
+  /**
+   * True for a new user. Each row then shows whether its folder exists, which helps to catch typos.
+   */
   isNew?: boolean
-  /** @param isFinished false while a path is being typed */
+  /** Called on every edit. `isFinished` is false while a path is still being typed. */
   onChange(lines: FolderLine[], isFinished: boolean): void
 }
 
+/** Renders an editable list of a user's folders, each with read-only or write access. */
 export function PersonFolders({ label, role, lines, isNew = false, onChange }: PersonFoldersProps) {
   if (role === 'admin') return <p className="muted">The whole drive</p>
   return (
@@ -82,12 +89,15 @@ export function PersonFolders({ label, role, lines, isNew = false, onChange }: P
 
 interface LineProps {
   line: FolderLine
-  /** Counts from 1. */
+  /** Row number, starting at 1. */
   number: number
   isReader: boolean
   isNew: boolean
   onChange(line: FolderLine, isFinished: boolean): void
-  /** Undefined for the only line, because a person needs a folder. */
+  /**
+   * Removes the row. Undefined for the only remaining row, because a user needs at least one
+   * folder.
+   */
   onRemove: (() => void) | undefined
 }
 
@@ -145,14 +155,17 @@ function Existence({ path }: { path: string }) {
   return <p className="caption">If this folder doesn’t exist, it is created.</p>
 }
 
-/** Lists the existing folders next to the one that is being typed. */
+/** Suggests the existing siblings of the path being typed, as autocomplete options. */
 function Suggestions({ typed }: { typed: string }) {
   const parent = typed.endsWith('/') ? folderIn(typed) : parentOf(folderIn(typed))
   const { value: paths = [] } = useAnswer(() => firstFoldersIn(parent), parent)
   return paths.map((path) => <option key={path} value={path} />)
 }
 
-/** Reads only the first page, because a folder may have any number of files. */
+/**
+ * Returns the subfolders on the first page of a folder's listing. Later pages are skipped because a
+ * folder can be arbitrarily large.
+ */
 async function firstFoldersIn(parent: string): Promise<string[]> {
   for await (const entries of listFolder(parent))
     return entries.filter(({ kind }) => kind === 'directory').map(({ path }) => path)

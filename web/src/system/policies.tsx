@@ -1,4 +1,4 @@
-/** How files can be stored: as several copies, or with an erasure code. */
+/** The Policies page. A policy stores files either as full copies or with an erasure code. */
 import { useState } from 'react'
 import { listPolicies, type Policy, removePolicy, setPolicy } from '../api/nodes'
 import { report } from '../state/actions'
@@ -9,11 +9,15 @@ import { formatBytes, plural } from '../ui/format'
 import { Icon } from '../ui/icons'
 import type { PageProps } from './pages'
 
-/** 3 copies · 4 + 2 parts */
+/** Describes a policy's redundancy scheme, such as "3 copies" or "4 + 2 parts". */
 function schemeOf({ needed, shards }: Pick<Policy, 'needed' | 'shards'>): string {
   return needed === 1 ? plural(shards, 'copy', 'copies') : `${needed} + ${shards - needed} parts`
 }
 
+/**
+ * Lists the storage policies with their fault tolerance and usable space, and lets admins create
+ * and remove policies.
+ */
 export function Policies({ watched }: PageProps) {
   const key = watched.nodes.map(({ peerId, state }) => `${peerId} ${state}`).join()
   const { value: policies, error, read } = useAnswer((signal) => listPolicies({ signal }), key)
@@ -66,7 +70,7 @@ export function Policies({ watched }: PageProps) {
 
 interface RowProps {
   policy: Policy
-  /** Whether the table has columns for policies that people have created. */
+  /** Whether any user-defined policies exist, in which case the table has extra columns. */
   hasOwn: boolean | undefined
   onChange(): void
 }
@@ -111,7 +115,7 @@ function Row({ policy, hasOwn, onChange }: RowProps) {
   )
 }
 
-/** Needed shards, and all shards. */
+/** Redundancy schemes offered for a new policy, as `[required shards, total shards]`. */
 const SCHEMES = [
   [1, 1],
   [1, 2],

@@ -1,8 +1,9 @@
-/** The form that makes a machine survive the loss of any one disk. */
+/** Setup of disk redundancy for a single machine. */
 import { useState } from 'react'
 import { protectDisks } from '../api/safeguards'
 import { Failure, type FieldText, Submit, useAttempt } from './attempt'
 
+/** Renders the form that adds disks so that the machine can survive the loss of any one of them. */
 export function ProtectDisks() {
   const { isBusy, error, submit, forget } = useAttempt()
   const [layout, setLayout] = useState<string>()

@@ -1,4 +1,4 @@
-/** Guides a person when too few nodes answer, so that files can only be read. */
+/** The Recovery page, for when the cluster has lost its quorum and is read-only. */
 
 import { useState } from 'react'
 import { majorityOf } from '../../../src/base/majority'
@@ -10,6 +10,10 @@ import { formatTimeInSentence, plural } from '../ui/format'
 import { Icon } from '../ui/icons'
 import type { PageProps } from './pages'
 
+/**
+ * Shows which nodes to start to regain a quorum and, as a last resort, offers to continue without
+ * them.
+ */
 export function RecoveryGuide({ watched: { cluster, nodes } }: PageProps) {
   const voters = nodes.filter(({ role }) => role === 'voter')
   const away = voters.filter(({ state }) => state === 'offline')
@@ -62,7 +66,10 @@ export function RecoveryGuide({ watched: { cluster, nodes } }: PageProps) {
   )
 }
 
-/** First only checks what would happen. */
+/**
+ * Offers to recover the cluster without its offline nodes. Requires a dry run and a confirmation
+ * first.
+ */
 function WithoutThem({ names }: { names: ReadonlyMap<string, string> }) {
   const [found, setFound] = useState<Recovery>()
   const [isSure, setSure] = useState(false)

@@ -1,6 +1,7 @@
 /**
- * Divides the sentence about the health of the files into the most important part and the rest:
- * "Any 1 node may fail (2 again in about 12 min)" → "Any 1 node may fail." and "2 again in about 12 min."
+ * Splits the node's health summary into a headline and the remaining details, both formatted as
+ * sentences. The headline ends at the first period, colon or comma, and a note in parentheses moves
+ * to the end: "first: second (third)" becomes "First." and "Second. Third."
  */
 export function sentenceParts(summary: string): [main: string, rest: string] {
   const note = / \(([^)]*)\)/.exec(summary)
@@ -14,7 +15,7 @@ function sentenceOf(text: string): string {
   return `${capitalised(text)}.`
 }
 
-/** An address or a host name at the beginning stays as it is. */
+/** Capitalizes the first letter of a text, unless the text starts with a URL or a host name. */
 export function capitalised(text: string): string {
   if (/^[\w-]+(\.\w|:\S)/.test(text)) return text
   return text.slice(0, 1).toUpperCase() + text.slice(1)

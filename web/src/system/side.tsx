@@ -1,4 +1,4 @@
-/** The column at the side of the pages about the system. */
+/** The sidebar of the settings pages. */
 import type { ClusterFiles } from '../api/monitor'
 import { LogOut } from '../drive/log-out'
 import { type Watched, watched } from '../state/cluster'
@@ -13,6 +13,7 @@ import { Mark } from '../ui/mark'
 import { PAGES } from './pages'
 import { sentenceParts } from './sentence'
 
+/** Renders the settings navigation, with `page` highlighted, and the cluster's status. */
 export function SystemSide({ page }: { page: string }) {
   const known = useStore(watched)
   const folder = useStore(place)
@@ -67,7 +68,7 @@ export function SystemSide({ page }: { page: string }) {
   )
 }
 
-/** The most important sentence, and the space on all disks. */
+/** Shows the health summary and the total disk usage of all nodes. */
 function Files({ watched: { nodes }, files }: { watched: Watched; files: ClusterFiles }) {
   const [main, rest] = sentenceParts(files.summary)
   const all = nodes.reduce((sum, { capacityBytes = 0 }) => sum + capacityBytes, 0)

@@ -1,4 +1,4 @@
-/** What takes the space on the disks of one node or of all. */
+/** The disk usage breakdown on the overview and on a node's page. */
 import type { NodeState, SpaceUse } from '../api/monitor'
 import { Bar } from '../ui/blocks'
 import { formatBytes, plural } from '../ui/format'
@@ -14,6 +14,7 @@ const PARTS: [keyof SpaceUse, name: string, note: string][] = [
   ['ballastBytes', 'Ballast', 'lets a node free space on a full disk'],
 ]
 
+/** Breaks down the combined disk usage of the given nodes by category. */
 export function Space({ nodes }: { nodes: readonly NodeState[] }) {
   const measured = nodes.flatMap(({ space }) => space ?? [])
   if (measured.length === 0) return null

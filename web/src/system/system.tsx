@@ -1,4 +1,7 @@
-/** The settings: people, backups, alerts, and the nodes behind the drive. Loaded when they are opened. */
+/**
+ * Entry point of the settings, which cover users, backups, alerts and nodes. It is loaded on
+ * demand.
+ */
 import '../styles/safeguards.css'
 import '../styles/system-node.css'
 import '../styles/system.css'
@@ -11,6 +14,10 @@ import { useStore } from '../state/store'
 import { PAGES } from './pages'
 import { SystemSide } from './side'
 
+/**
+ * Renders the settings sidebar and the page that the URL selects. Falls back to the overview for
+ * unknown or forbidden pages.
+ */
 export default function SystemPages() {
   useCluster()
   const known = useStore(watched)

@@ -1,12 +1,16 @@
-/** A picture of the nodes in their zones, with the connections between them. */
+/** The topology diagram on the overview. */
 import type { NodeState } from '../api/monitor'
 import { titleOf, type Watched } from '../state/cluster'
 import { plural } from '../ui/format'
 import { placeNodes } from './layout'
 
-/** With more nodes, the numbers would cover each other. */
+/**
+ * Maximum number of nodes for which latencies are labelled. With more nodes, the labels would
+ * overlap.
+ */
 const LABELLED_NODES_MAX = 6
 
+/** Draws the nodes in their zones, with their connections, latencies and ongoing replication. */
 export function Topology({ watched: { cluster, nodes } }: { watched: Watched }) {
   const { width, height, zones, places } = placeNodes(nodes)
   const links = linksOf(nodes)
@@ -41,7 +45,7 @@ export function Topology({ watched: { cluster, nodes } }: { watched: Watched }) 
             <g key={`${from} ${to}`}>
               <line className="link-line" x1={a.x} y1={a.y} x2={b.x} y2={b.y} />
               {hasLabels && (
-                // Near the upper node, because lines cross in the middle.
+                // Place the label near the upper node, because lines cross in the middle.
                 <text className="latency" x={a.x * 0.7 + b.x * 0.3} y={a.y * 0.7 + b.y * 0.3 + 4}>
                   {formatLatency(latencyMs)}
                 </text>
@@ -86,7 +90,10 @@ export function Topology({ watched: { cluster, nodes } }: { watched: Watched }) 
   )
 }
 
-/** Each pair of connected nodes once. */
+/**
+ * Returns each connected pair of nodes once, with the higher of the latencies that they report.
+ * Offline nodes are excluded.
+ */
 export function linksOf(nodes: readonly NodeState[]) {
   const found = new Map<string, { from: string; to: string; latencyMs: number }>()
   const away = new Set(nodes.filter(({ state }) => state === 'offline').map(({ peerId }) => peerId))
@@ -105,12 +112,13 @@ export function linksOf(nodes: readonly NodeState[]) {
   return [...found.values()]
 }
 
+/** Formats a latency as whole milliseconds without a unit. Returns an empty string for 0. */
 export function formatLatency(ms: number): string {
   if (ms === 0) return ''
   return ms < 1 ? '< 1' : String(Math.round(ms))
 }
 
-/** The same for people who can't see the picture. */
+/** Returns a text description of the diagram for screen readers. */
 function describe(nodes: readonly NodeState[], leader: string | undefined): string {
   const leading = nodes.find(({ peerId }) => peerId === leader)
   const away = nodes.filter(({ state }) => state === 'offline').map((node) => titleOf(node))

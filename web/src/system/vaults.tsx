@@ -1,7 +1,11 @@
-/** How old the copies in the vaults are, and what only these have. */
+/** The summary of vaults on the overview. */
 import type { Watched } from '../state/cluster'
 import { formatBytes, formatTimeInSentence, plural } from '../ui/format'
 
+/**
+ * Lists each vault with its size, its latest backup and its cold files. Renders nothing if there
+ * are no vaults.
+ */
 export function Vaults({ vaults }: Pick<Watched['cluster'], 'vaults'>) {
   if (vaults.length === 0) return null
   return (
@@ -25,6 +29,10 @@ export function Vaults({ vaults }: Pick<Watched['cluster'], 'vaults'>) {
   )
 }
 
+/**
+ * Returns short status phrases for a vault. Phrases that don't apply are falsy, so callers must
+ * filter them out.
+ */
 export function factsOf(vault: Watched['cluster']['vaults'][number]) {
   const { completeAtMs, checkedAtMs, coldFiles, coldBytes, coldBackup, traffic } = vault
   const backup = coldBackup ? `except for what ${coldBackup} has copied` : 'with no backup'

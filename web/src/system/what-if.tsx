@@ -1,4 +1,4 @@
-/** Shows what would happen if a node, a zone or a disk failed. */
+/** The failure simulation on a node's page. */
 import { useState } from 'react'
 import { type Failure, type FailureOutcome, type NodeState, whatIf } from '../api/monitor'
 import { titleOf, type Watched } from '../state/cluster'
@@ -13,7 +13,10 @@ interface Choice {
   failure: Failure
 }
 
-/** The failures that are worth asking about: the node, the node with a neighbour, its zone, its disks. */
+/**
+ * Returns the failure scenarios to offer for a node: the node alone, together with a neighbour, its
+ * whole zone, and each of its disks.
+ */
 function choicesFor(node: NodeState, nodes: readonly NodeState[]): Choice[] {
   const name = titleOf(node)
   const others = nodes.filter(({ peerId, kind }) => peerId !== node.peerId && kind === 'full-time')
@@ -38,6 +41,9 @@ function choicesFor(node: NodeState, nodes: readonly NodeState[]): Choice[] {
   ]
 }
 
+/**
+ * Lets the user pick a hypothetical failure of a node, zone or disk, and shows its consequences.
+ */
 export function WhatIf({ node, watched }: { node: NodeState; watched: Watched }) {
   const { nodes, cluster } = watched
   const choices = choicesFor(node, nodes)
@@ -83,7 +89,7 @@ export function WhatIf({ node, watched }: { node: NodeState; watched: Watched })
   )
 }
 
-/** The nodes of each zone. Those that fail are crossed out. */
+/** Shows the nodes grouped by zone, with the hypothetically failed ones crossed out. */
 function ZoneMap({ nodes, failed }: { nodes: readonly NodeState[]; failed: readonly string[] }) {
   const zones = [...new Set(nodes.map(({ zone }) => zone))]
   return (

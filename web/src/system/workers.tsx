@@ -1,4 +1,4 @@
-/** The page with the background workers of this node. Only for admins. */
+/** The Workers page, available only to admins. */
 import { useState } from 'react'
 import { listWorkers, type Worker } from '../api/monitor'
 import { titleOf } from '../state/cluster'
@@ -8,6 +8,7 @@ import type { PageProps } from './pages'
 
 const READ_EVERY_MS = 2_000
 
+/** Lists this node's background workers with their state and last error, failing workers first. */
 export function Workers({ watched: { cluster, nodes } }: PageProps) {
   const { value: workers, error } = useAnswer(listWorkers, 'workers', READ_EVERY_MS)
   const [errorsOnly, setErrorsOnly] = useState(false)

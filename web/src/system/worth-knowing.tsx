@@ -1,8 +1,12 @@
-/** The weakest point of the cluster, as long as nothing is wrong. */
+/** The "Worth knowing" note on the overview. */
 import { majorityOf } from '../../../src/base/majority'
 import type { NodeState } from '../api/monitor'
 import { titleOf, type Watched } from '../state/cluster'
 
+/**
+ * Points out the cluster's weakest spot, such as a single node, or a zone without which there is no
+ * quorum.
+ */
 export function WorthKnowing({ watched: { nodes, cluster } }: { watched: Watched }) {
   const voters = nodes.filter(({ role }) => role === 'voter')
   const needed = majorityOf(voters.length)
@@ -20,7 +24,7 @@ export function WorthKnowing({ watched: { nodes, cluster } }: { watched: Watched
   }
   if (voters.length < 2) {
     const complete = cluster.vaults.filter(({ completeAtMs }) => completeAtMs > 0)
-    // Only buckets have traffic.
+    // Only S3 vaults report traffic, which distinguishes them from local folders.
     const unless = complete.some(({ traffic }) => traffic) ? '' : ', if that is on another disk'
     return (
       <p className="small">
@@ -41,7 +45,7 @@ export function WorthKnowing({ watched: { nodes, cluster } }: { watched: Watched
     )
   }
   if (zone === undefined) {
-    // With all votes in one zone, or some in none, nothing is known about the loss of a zone.
+    // If all voters are in one zone, or some have no zone, nothing can be said about losing a zone.
     const zones = new Set(voters.map((node) => node.zone))
     const part = zones.size > 1 && !zones.has('') ? 'zone' : 'node'
     return (
@@ -63,7 +67,10 @@ export function WorthKnowing({ watched: { nodes, cluster } }: { watched: Watched
   )
 }
 
-/** The zone without which there is no majority. Undefined if there is none, or only one zone. */
+/**
+ * Returns a zone whose loss would leave the cluster without a quorum. Returns undefined if there is
+ * no such zone, or only one zone in total.
+ */
 function decidingZone(
   voters: readonly Pick<NodeState, 'zone'>[],
   needed: number,

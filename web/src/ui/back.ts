@@ -1,17 +1,20 @@
 /**
- * Lets Back close what covers the page. Each open overlay has an entry in the browser's history, with the address of
- * the page below it. The state of the entry is the number of overlays.
+ * Makes the browser's Back button close overlays. Each open overlay has a browser history entry
+ * with the same URL as the page beneath it. The entry's state records the number of open overlays.
  */
 import { useEffect, useEffectEvent } from 'react'
 
-/** The functions that close the overlays, the top one last. */
+/** Callbacks that close the open overlays, with the topmost last. */
 let overlays: (() => void)[] = []
-/** True from `history.go` until the browser has done it. */
+/** True between a call to `history.go` and the resulting `popstate` event. */
 let isGoingBack = false
 
 const depth = (): number => history.state?.overlays ?? 0
 
-/** Also skips the entries of overlays that a link or a reload has closed. */
+/**
+ * Syncs the browser history with the open overlays. This also skips entries left behind by overlays
+ * that a link or a reload closed.
+ */
 function updateHistory(): void {
   if (isGoingBack) return
   for (let next = depth() + 1; next <= overlays.length; next++)
@@ -28,13 +31,15 @@ addEventListener('popstate', () => {
 })
 updateHistory()
 
+/** Makes the browser's Back button call `onClose` instead of navigating while `isOpen` is true. */
 export function useBackCloses(isOpen: boolean, onClose: () => void): void {
   const close = useEffectEvent(onClose)
   useEffect(() => {
     if (!isOpen) return
     const own = () => close()
     overlays.push(own)
-    // After all effects, so that an overlay takes over the entry of one that it replaces.
+    // Defer until all effects have run, so that an overlay can reuse the history entry of the one
+    // it replaces.
     queueMicrotask(updateHistory)
     return () => {
       overlays = overlays.filter((other) => other !== own)

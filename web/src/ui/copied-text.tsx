@@ -1,10 +1,14 @@
-/** A text with a button that copies it. */
+/** A text field with a copy button. */
 
 import { showToast } from '../state/toasts'
 import { copyText } from './copy-text'
 import { Icon } from './icons'
 
-/** @param name what it is, for example `link` */
+/**
+ * Shows a text with a button that copies it to the clipboard.
+ *
+ * @param name what the text is, such as `link`, for the button's label and the toast
+ */
 export function CopiedText({ text, name }: { text: string; name: string }) {
   const copy = async () => {
     await copyText(text)

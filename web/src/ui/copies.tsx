@@ -1,4 +1,4 @@
-/** Draws the copies of a file as blocks. The shape of a block tells whether the copy is there. */
+/** The indicator in the file list that shows the state of a file's copies. */
 import type { Placement } from '../api/drive'
 import { useStore } from '../state/store'
 import { system } from '../state/system'
@@ -6,7 +6,10 @@ import { plural } from './format'
 
 type CopyState = 'there' | 'half' | 'away' | 'lost'
 
-/** The state of each copy. Lost: the node is away, and so are all others with the file. */
+/**
+ * Returns the state of each copy of a file. A copy is `lost` if its node and all other nodes that
+ * store the file are offline.
+ */
 function copyStates(
   { holders, pendingHolders }: Placement,
   isOnline: (peerId: string) => boolean,
@@ -31,6 +34,10 @@ function describeCopies(states: readonly CopyState[]): string {
   return [plural(count('there'), 'copy', 'copies'), ...others].filter(Boolean).join(', ')
 }
 
+/**
+ * Draws a file's copies as blocks whose shapes show their states, or a label if the file is in cold
+ * storage.
+ */
 export function Copies({ placement }: { placement: Placement }) {
   const members = useStore(system)?.cluster.members ?? []
   if (placement.vault !== undefined) {

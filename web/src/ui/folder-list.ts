@@ -1,9 +1,12 @@
-/** `/photos, /plans/` → `/photos` and `/plans`. Nothing means everything. */
+/**
+ * Parses a comma-separated list of folders: `/photos, /plans/` becomes `/photos` and `/plans`. An
+ * empty text yields `/`, the whole drive.
+ */
 export function foldersIn(text: string): string[] {
   return [...new Set(text.split(',').map(folderIn))]
 }
 
-/** Normalises a typed path: `photos/ 2025/` becomes `/photos/2025`. */
+/** Normalizes a path that the user typed: `photos/ 2025/` becomes `/photos/2025`. */
 export function folderIn(text: string): string {
   return `/${text.split('/').map(trimmed).filter(Boolean).join('/')}`
 }

@@ -1,4 +1,7 @@
-/** Tells whether other people can open an address of the drive, and what they or the owner must do first. */
+/**
+ * Components that explain whether other people can reach the drive's address, and what they or the
+ * owner must do first.
+ */
 import { lazy, type ReactNode, Suspense, useState } from 'react'
 import { type Address, isHere, readAddress, setLan } from '../api/people'
 import { report } from '../state/actions'
@@ -15,12 +18,12 @@ const QrCode = lazy(() => import('./qr-code'))
 
 interface ForOthersProps {
   address: Address
-  /** The address for the QR code, and the words below it. */
+  /** The text to encode in the QR code, and the caption to show below it. */
   code: { text: string; caption: string }
   children: ReactNode
 }
 
-/** The content of a dialog, beside a QR code if a phone can open its address. */
+/** Lays out a dialog's content, with a QR code beside it if other devices can reach the address. */
 export function ForOthers({ address, code, children }: ForOthersProps) {
   return (
     <div className={address.isForOthers ? 'second with-code' : 'second'}>
@@ -39,10 +42,14 @@ export function ForOthers({ address, code, children }: ForOthersProps) {
 
 interface AddressNoteProps {
   address: Address
-  /** Gets the new address after the owner has opened the drive to the local network. */
+  /** Called with the new address after the owner turns on local network access. */
   onChange?(address: Address): void
 }
 
+/**
+ * Warns if an address works only on the node's machine or uses a self-signed certificate. Lets the
+ * owner turn on local network access.
+ */
 export function AddressNote({ address, onChange }: AddressNoteProps) {
   const isOwner = useStore(person).user === ''
   const { isBusy, error, run } = useAttempt()
@@ -86,7 +93,7 @@ export function AddressNote({ address, onChange }: AddressNoteProps) {
   )
 }
 
-/** Shows the owner that the drive is open to the local network, and closes it again. */
+/** Tells the owner when local network access is on, and offers to turn it off. */
 export function LanLine() {
   const isOwner = useStore(person).user === ''
   const { value: address, read } = useAnswer((signal) => readAddress({ signal }), '')

@@ -1,13 +1,16 @@
-/** Sizes, times and counts as people read them. */
+/** Formats sizes, times and counts for display. */
 import { plural } from '../../../src/base/plural'
 
 const UNITS = ['B', 'KB', 'MB', 'GB', 'TB', 'PB']
 
-/** 1.24 GB, 96.3 MB, 212 KB: three digits at most after the first thousand bytes. */
+/**
+ * Formats a size in decimal units with at most three significant digits, such as `1.24 GB`,
+ * `96.3 MB` or `212 KB`.
+ */
 export function formatBytes(bytes: number): string {
   let unit = 0
   let value = bytes
-  // 999.5 would be shown as 1000.
+  // Switch units at 999.5, which would otherwise round to 1000.
   while (value >= 999.5 && unit < UNITS.length - 1) {
     value /= 1000
     unit++
@@ -17,7 +20,10 @@ export function formatBytes(bytes: number): string {
   return `${value.toFixed(decimals).replace(/\.0+$/, '')} ${UNITS[unit]}`
 }
 
-/** How full a disk or a node is. A capacity of 0 means that its size is unknown. */
+/**
+ * Formats the used space and capacity of a disk or node. A capacity of 0 means that the size is
+ * unknown.
+ */
 export function formatSpace(usedBytes: number, capacityBytes: number): string {
   const used = formatBytes(usedBytes)
   return capacityBytes > 0 ? `${used} of ${formatBytes(capacityBytes)}` : `${used}, size unknown`
@@ -36,7 +42,10 @@ const wholeDate = new Intl.DateTimeFormat(LANGUAGE, {
 })
 const exact = new Intl.DateTimeFormat(LANGUAGE, { dateStyle: 'full', timeStyle: 'medium' })
 
-/** Today, 11:42 · Yesterday, 17:05 · Tue, 16:31 · 6 Nov · 6 Nov 2024 */
+/**
+ * Formats a time with less detail the older it is: `Today, 11:42`, `Yesterday, 17:05`,
+ * `Tue, 16:31`, `6 Nov` or `6 Nov 2024`.
+ */
 export function formatTime(ms: number, nowMs = Date.now()): string {
   const midnight = new Date(nowMs).setHours(0, 0, 0, 0)
   const time = new Date(ms)
@@ -51,7 +60,7 @@ export function formatTime(ms: number, nowMs = Date.now()): string {
 const day = new Intl.DateTimeFormat(LANGUAGE, { weekday: 'long', day: 'numeric', month: 'long' })
 const dayAndYear = new Intl.DateTimeFormat(LANGUAGE, { dateStyle: 'long' })
 
-/** Today · Tuesday, 10 November · 10 November 2024 */
+/** Formats a date as `Today`, `Tuesday, 10 November` or, for other years, `10 November 2024`. */
 export function formatDay(ms: number, nowMs = Date.now()): string {
   const date = new Date(ms)
   const now = new Date(nowMs)
@@ -60,34 +69,37 @@ export function formatDay(ms: number, nowMs = Date.now()): string {
   return day.format(date).replace(/^(\w+) /, '$1, ')
 }
 
-/** Tuesday, 10 November, 18:00 */
+/** Formats a date and time, such as `Tuesday, 10 November, 18:00`. */
 export function formatMoment(ms: number): string {
   return `${formatDay(ms)}, ${clock.format(new Date(ms))}`
 }
 
 const weekdayAndDay = new Intl.DateTimeFormat(LANGUAGE, { weekday: 'short', day: 'numeric' })
 
-/** 18:00 · Tue 10: labels of a time line */
+/** Formats a label for a time axis: `Tue 10` if `isDay` is set, and `18:00` otherwise. */
 export function formatTick(ms: number, isDay: boolean): string {
   const time = new Date(ms)
   return isDay ? weekdayAndDay.format(time).replace(',', '') : clock.format(time)
 }
 
-/** today, 11:42: for the middle of a sentence. */
+/** Formats a time for use in the middle of a sentence, such as `today, 11:42`. */
 export function formatTimeInSentence(ms: number): string {
   return formatTime(ms).replace(/^(Today|Yesterday)/, (day) => day.toLowerCase())
 }
 
+/** Formats a time with its full date and seconds, for example for tooltips. */
 export function formatExactTime(ms: number): string {
   return exact.format(ms)
 }
 
-/** about 40 s · about 1 min 35 s · about 2 h 10 min */
+/**
+ * Formats an approximate duration, such as `about 40 s`, `about 1 min 35 s` or `about 2 h 10 min`.
+ */
 export function formatDuration(ms: number): string {
   const seconds = Math.max(1, Math.round(ms / 1000))
   if (seconds < 60) return `about ${seconds} s`
   const minutes = Math.floor(seconds / 60)
-  // Steps of 5 s, so that the last digit doesn't jump all the time.
+  // Round down to 5 s, so that a countdown doesn't flicker.
   const rest = Math.floor((seconds % 60) / 5) * 5
   if (minutes < 10) return `about ${minutes} min${rest > 0 ? ` ${rest} s` : ''}`
   if (minutes < 60) return `about ${minutes} min`
@@ -97,8 +109,8 @@ export function formatDuration(ms: number): string {
 export { plural }
 
 /**
- * Divides a name into a part that may be shortened and an ending that stays readable: the
- * extension, and the last word before it in long names.
+ * Splits a file name into a stem that can be truncated and an ending that must stay visible. The
+ * ending is the extension, plus the last word before it in long names.
  */
 export function splitName(name: string): [stem: string, ending: string] {
   const dot = name.lastIndexOf('.')
@@ -109,7 +121,10 @@ export function splitName(name: string): [stem: string, ending: string] {
   return [name.slice(0, cut), name.slice(cut)]
 }
 
-/** Follows the free space of disks. The room of the overflow is not known, so it has no number. */
+/**
+ * Returns a suffix for a free space figure that mentions the overflow vault, or an empty string if
+ * no vault accepts overflow. It has no number because the vault's capacity is unknown.
+ */
 export function overflowNote(vaults: readonly { name: string; takesOverflow: boolean }[] = []) {
   const overflow = vaults.find(({ takesOverflow }) => takesOverflow)
   return overflow ? `, and more in ${overflow.name}` : ''

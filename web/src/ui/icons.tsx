@@ -1,11 +1,15 @@
-/** Icons: `icons.svg` is put into the page once, and each icon refers to a part of it. */
+/**
+ * Icons. The `icons.svg` sprite is inserted into the page once, and each icon references a part of
+ * it.
+ */
 import sprite from './icons.svg?raw'
 
-/** Must run before the first render. */
+/** Inserts the icon sprite into the page. Must be called before the first render. */
 export function addIcons(): void {
   document.body.insertAdjacentHTML('afterbegin', sprite)
 }
 
+/** Renders the named icon from the sprite. It is hidden from screen readers. */
 export function Icon({ name, small = false }: { name: string; small?: boolean }) {
   return (
     <svg className={small ? 'i sm' : 'i'} aria-hidden="true">
@@ -30,7 +34,10 @@ for (const [icon, extensions] of Object.entries(KINDS)) {
   for (const extension of extensions.split(' ')) BY_EXTENSION[extension] = icon
 }
 
-/** `image`, `video`, `audio`, `pdf`, `text`, `table`, `archive`, `model`, `code` or `file`. */
+/**
+ * Classifies a file by its extension as `image`, `video`, `audio`, `pdf`, `text`, `table`,
+ * `archive`, `model`, `code` or, if unknown, `file`.
+ */
 export function kindOfFile(name: string): string {
   const extension = /\.([^.]+)$/.exec(name)?.[1]?.toLowerCase() ?? ''
   return BY_EXTENSION[extension] ?? 'file'

@@ -1,4 +1,4 @@
-/** The logo of the app: three blocks. The upper one shows the state of the copies. */
+/** The app's logo. */
 
 export type MarkState = 'whole' | 'away'
 
@@ -7,6 +7,7 @@ const MEANING = {
   away: 'A copy is missing',
 }
 
+/** Draws the logo of three blocks. The top block shows whether all copies are available. */
 export function Mark({ state }: { state: MarkState }) {
   return (
     <svg className="mark" viewBox="0 0 24 24" role="img" aria-label={MEANING[state]}>

@@ -1,4 +1,4 @@
-/** A dialog in the middle of the page. */
+/** The app's modal dialog. */
 import type { ReactNode } from 'react'
 import { Dialog } from 'react-aria-components/Dialog'
 import { Modal, ModalOverlay } from 'react-aria-components/Modal'
@@ -12,6 +12,10 @@ interface MessageBoxProps {
   children: ReactNode
 }
 
+/**
+ * Shows a centred modal dialog, which closes on Escape, Back, a click outside it, or its close
+ * button.
+ */
 export function MessageBox({ title, isOpen, onClose, children }: MessageBoxProps) {
   useBackCloses(isOpen, onClose)
   return (

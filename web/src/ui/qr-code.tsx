@@ -1,9 +1,10 @@
-/** Draws a QR code. Loaded only when it is needed. */
+/** QR code rendering, loaded on demand. */
 import { encodeQR } from 'qr'
 
-/** Readers need an empty border of this many modules. */
+/** Width, in modules, of the quiet zone that scanners need around the code. */
 const BORDER = 4
 
+/** Draws `text` as a QR code in SVG. */
 export default function QrCode({ text }: { text: string }) {
   const rows = encodeQR(text, 'raw', { ecc: 'low', border: BORDER })
   const size = rows.length

@@ -1,4 +1,4 @@
-/** What the cluster keeps for a folder with a quota, and the ways to get room again. */
+/** The usage breakdown of a folder quota. */
 import { useState } from 'react'
 import { cancelUploads, emptyTrashBelow, type Quota } from '../api/quotas'
 import { report } from '../state/actions'
@@ -6,6 +6,10 @@ import { ForWriters } from './allowed'
 import { Bar } from './blocks'
 import { formatBytes } from './format'
 
+/**
+ * Shows what uses a folder's quota, with buttons to free up space by deleting the trash and earlier
+ * versions or by cancelling uploads.
+ */
 export function QuotaUse({ quota, onChanged }: { quota: Quota; onChanged(): void }) {
   const { path, usedBytes, limitBytes, pastBytes, uploadBytes, historyBytes } = quota
   const [isAsking, setAsking] = useState(false)

@@ -1,4 +1,4 @@
-/** Shows how full a folder is, and lets admins limit its size. */
+/** The control with which admins limit a folder's size. */
 import { type Quota, setQuota } from '../api/quotas'
 import { report } from '../state/actions'
 import { formatBytes } from './format'
@@ -7,14 +7,15 @@ const GB = 1e9
 const SIZES = [10 * GB, 50 * GB, 100 * GB, 500 * GB, 1000 * GB, 5000 * GB]
 
 interface SizeLimitProps {
-  /** Name of the field, for screen readers. */
+  /** Accessible name of the field, for screen readers. */
   label: string
   path: string
-  /** Undefined while there is no limit. */
+  /** The folder's current quota, or undefined if it has no limit. */
   quota: Quota | undefined
   onChanged(): void
 }
 
+/** Renders a dropdown that sets or removes the quota of the folder at `path`. */
 export function SizeLimit({ label, path, quota, onChanged }: SizeLimitProps) {
   const limitBytes = quota?.limitBytes ?? 0
   const sizes = [...new Set([...SIZES, limitBytes])].filter((size) => size > 0)

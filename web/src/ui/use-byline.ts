@@ -2,7 +2,10 @@ import type { Author } from '../api/drive'
 import { useStore } from '../state/store'
 import { system } from '../state/system'
 
-/** Says who has made a change: `by mira`, or `through attic` if only the node is known. Empty if neither is. */
+/**
+ * Returns a phrase that says who made a change: `by mira`, or `via attic` if only the node is
+ * known. Returns an empty string if neither is known.
+ */
 export function useByline(author: Author | undefined): string {
   const members = useStore(system)?.cluster.members ?? []
   if (author?.actor) return `by ${author.actor}`

@@ -1,14 +1,24 @@
-/** The health service of gRPC. Like `/ready`, it says whether the node can be used. */
+/**
+ * The standard gRPC health service. Like `/ready`, it reports whether the node is ready to serve
+ * requests.
+ */
 import { DpsError, delay } from '../../../base/index.js'
 import type { NodeControl } from '../../services.js'
 import type { ServiceMethods } from '../methods.js'
 import { type Health, HealthCheckResponse_ServingStatus as Status } from './codec.js'
 
 const WATCH_MS = 1_000
-/** Watching never ends and needs no token, so it must not use up the places of other calls without one. */
+/**
+ * Maximum number of concurrent watchers. A watch runs indefinitely and needs no token, so it must
+ * not use up the capacity for other unauthenticated calls.
+ */
 const WATCHERS_MAX = 32
 
-/** @param has whether the API has a service with this name */
+/**
+ * Implements the gRPC `Health` service, based on the node's readiness.
+ *
+ * @param has returns whether the API has a service with the given name
+ */
 export function healthService(
   node: Pick<NodeControl, 'ready'>,
   has: (service: string) => boolean,

@@ -1,11 +1,18 @@
-/** Tells tools such as grpcurl which services, methods and messages there are. */
+/**
+ * gRPC server reflection, which lets tools such as grpcurl discover the API's services, methods and
+ * messages.
+ */
 import { type DescFile, type DescMessage, toBinary } from '@bufbuild/protobuf'
 import { FileDescriptorProtoSchema } from '@bufbuild/protobuf/wkt'
 import { ERROR_CODES } from '../../../base/index.js'
 import type { ApiMethod, ServiceMethods } from '../methods.js'
 import type { ServerReflection, ServerReflectionRequest } from './codec.js'
 
-/** @param methods all that the API serves */
+/**
+ * Implements the gRPC `ServerReflection` service.
+ *
+ * @param methods returns all the methods that the API serves
+ */
 export function reflectionService(
   methods: () => readonly ApiMethod[],
 ): ServiceMethods<typeof ServerReflection> {
@@ -26,7 +33,7 @@ export function reflectionService(
 
 interface Directory {
   services: readonly string[]
-  /** By the names of the files, and of everything that they define. */
+  /** Proto files, indexed by file name and by the name of every symbol that they define. */
   files: ReadonlyMap<string, DescFile>
 }
 

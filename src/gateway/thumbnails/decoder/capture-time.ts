@@ -1,20 +1,30 @@
 /**
- * Reads the time at which a picture or video was taken. The result is what the camera's clock showed, like
- * `2024-07-14T23:30:00`. The time zone is left out on purpose: an evening abroad must stay on its day, wherever the
- * picture is viewed. Many videos only record UTC, and their times end with `Z`. The result is '' if the time is unknown.
+ * Reads the time at which a photo or video was taken. The result is the camera's local time, such
+ * as `2024-07-14T23:30:00`. The time zone is omitted on purpose, so that an evening abroad stays on
+ * the same day wherever the photo is viewed. Many videos only record UTC, in which case the time
+ * ends with `Z`. The result is '' if the time is unknown.
  */
 import readExif from 'exif-reader'
 import loadMediaInfo, { type GeneralTrack, type MediaInfo } from 'mediainfo.js'
 import type { ByteRange } from '../../http/ranges.js'
 
-/** Cameras write zeros for an unknown time, which arrive here as 1899. */
+/** Earliest plausible year. Cameras write zeros for an unknown time, which are parsed as 1899. */
 const YEAR_MIN = 1900
-/** Clocks that nobody has set begin at these times. Real photos of New Year 2000 are spared. */
+/**
+ * Matches the default dates of clocks that were never set. For 2000-01-01 only midnight matches, so
+ * that real photos from that day keep their time.
+ */
 const UNSET_CLOCK = /^(1904-01-01|1969-12-31|1970-01-01|1980-01-01|2000-01-01T00:00:00)/
-/** Enough for the index of a video of two hours. MediaInfo would read some containers to their end. */
+/**
+ * Maximum number of bytes to read from a container, which is enough for the index of a two-hour
+ * video. Without a limit, MediaInfo would read some containers to the end.
+ */
 const READ_BYTES_MAX = 8 * 2 ** 20
 
-/** Formats a date whose UTC fields are those of the clock. Returns '' if it is implausible. */
+/**
+ * Formats a date whose UTC fields hold the camera's clock time. Returns '' if the date is
+ * implausible.
+ */
 function clockText(date: unknown): string {
   const year = date instanceof Date ? date.getUTCFullYear() : 0
   if (!(year >= YEAR_MIN && year <= 9999)) return ''
@@ -22,10 +32,13 @@ function clockText(date: unknown): string {
   return UNSET_CLOCK.test(time) ? '' : time
 }
 
-/** Reads an EXIF block (Exif 2.32, CIPA DC-008), which begins with a TIFF header. */
+/**
+ * Returns the capture time in an EXIF block (Exif 2.32, CIPA DC-008), which starts with a TIFF
+ * header.
+ */
 export function exifTimeOf(block: Uint8Array): string {
   const { Photo } = readExif(Buffer.from(block))
-  // Not `DateTime`, which editors change.
+  // `DateTime` is not used, because image editors change it.
   return clockText(Photo?.DateTimeOriginal) || clockText(Photo?.DateTimeDigitized)
 }
 
@@ -38,9 +51,10 @@ interface Container {
 let loading: Promise<MediaInfo> | undefined
 
 /**
- * Returns a function that reads the time of a video or a HEIF picture, wherever in the file its metadata is.
+ * Loads MediaInfo and returns a function that reads the capture time of a video or HEIF image,
+ * wherever in the file the metadata is located.
  *
- * @param path of MediaInfo's WebAssembly module
+ * @param path the path of MediaInfo's WebAssembly module
  */
 export async function loadContainerReader(
   path: string,
@@ -57,7 +71,8 @@ async function containerTimeOf(
   let readBytes = 0
   let lastOffset = 0
   const { media } = await mediaInfo.analyzeData(sizeBytes, (length, offset) => {
-    // After an index at the end of a video, MediaInfo returns to the frames, which don't matter here.
+    // After reading an index at the end of a video, MediaInfo seeks back to the frames, which
+    // aren't needed here.
     const isDone = readBytes >= READ_BYTES_MAX || offset < (isVideo ? lastOffset : 0)
     readBytes += length
     lastOffset = offset
@@ -65,12 +80,16 @@ async function containerTimeOf(
   })
   const general = media?.track.find((track) => track['@type'] === 'General')
   if (general === undefined) return ''
-  // QuickTime's `creationdate` and EXIF's `DateTimeOriginal` have the local time, and survive editing.
+  // QuickTime's `creationdate` and EXIF's `DateTimeOriginal` hold the local time, and survive
+  // editing.
   const recorded = timeOf(general.Recorded_Date) || timeOf(general.Mastered_Date)
   return recorded || (isVideo ? creationTimeOf(general) : '')
 }
 
-/** The time in the header of the container, which is UTC. Samsung's phones add their offset. */
+/**
+ * Returns the creation time in the container's header, which is in UTC. Samsung phones also record
+ * their UTC offset, which is used to convert it to local time.
+ */
 function creationTimeOf({ Encoded_Date, extra }: GeneralTrack): string {
   const time = timeOf(Encoded_Date)
   const offset = /^([+-]\d\d):?(\d\d)$/.exec(`${extra?.com_samsung_android_utc_offset}`)
@@ -79,7 +98,10 @@ function creationTimeOf({ Encoded_Date, extra }: GeneralTrack): string {
   return clockText(new Date(Date.parse(time) + offsetMs)) || time
 }
 
-/** Converts a date of MediaInfo, like `2024-07-14 23:30:00.123-07:00` or `2024-07-15 06:30:00 UTC`. */
+/**
+ * Converts a MediaInfo date, such as `2024-07-14 23:30:00.123-07:00` or `2024-07-15 06:30:00 UTC`,
+ * to a capture time.
+ */
 function timeOf(text = ''): string {
   const [, day, clock, utc] =
     /^(\d{4}-\d\d-\d\d)[ T](\d\d:\d\d:\d\d)[.\d]*( UTC|Z)?/.exec(text) ?? []

@@ -1,7 +1,7 @@
 /**
- * Decodes HEIC with the C interface of libheif. Phones store a grid of small tiles, which are decoded one by one, so 48
- * megapixels need no more memory than 12. The JavaScript interface only decodes whole pictures, and wasm-vips has no
- * decoder for HEVC.
+ * Decodes HEIC images through libheif's C API. Phones store an image as a grid of small tiles,
+ * which are decoded one at a time, so 48 megapixels need no more memory than 12. The C API is used
+ * because libheif's JavaScript API only decodes whole images, and wasm-vips has no HEVC decoder.
  */
 import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
@@ -11,13 +11,20 @@ const COLORSPACE_RGB = 1
 const CHROMA_RGB = 10
 const CHROMA_RGBA = 11
 const CHANNEL_INTERLEAVED = 10
-/** The colour primaries of Display P3 in ITU-T H.273. */
+/** The code for the Display P3 colour primaries in ITU-T H.273. */
 const PRIMARIES_P3 = 12
-/** Larger than each struct that libheif fills for us. */
+/**
+ * Size of the buffers for structs that libheif fills in. It is larger than any of those structs.
+ */
 const STRUCT_BYTES = 256
-/** The thumbnail inside a file is used if it has this share of the wanted side. Those of iPhones have 320 pixels or more. */
+/**
+ * Minimum size of an embedded thumbnail, as a fraction of the requested size, for it to be used.
+ * iPhones embed thumbnails of at least 320 pixels.
+ */
 const EMBEDDED_SHARE_MIN = 2 / 3
-/** A picture without tiles is passed on in strips of this height, so that it is not copied as a whole. */
+/**
+ * Height of the strips into which an untiled image is split, so that it is never copied as a whole.
+ */
 const STRIP_ROWS = 512
 
 interface Libheif {
@@ -31,7 +38,7 @@ interface Size {
   readonly height: number
 }
 
-/** Pixels in RGB or RGBA, with one byte for each of their `bands`. */
+/** A block of RGB or RGBA pixels, with one byte for each of its `bands`. */
 interface Tile extends Size {
   readonly data: Uint8Array
   readonly bands: number
@@ -43,26 +50,30 @@ interface Grid {
   readonly rows: number
   readonly tileWidth: number
   readonly tileHeight: number
-  /** The position of the picture within its tiles, which may reach over its edges. */
+  /** Offset of the image within the tile grid, which may extend beyond the image's edges. */
   readonly left: number
   readonly top: number
 }
 
-/** A picture that is turned and mirrored as the camera was held. */
+/** An image split into tiles, already rotated and mirrored to match the camera's orientation. */
 export interface TiledPicture extends Size, Grid {
   /** An ICC profile, or the name of a colour space. Undefined for sRGB. */
   readonly profile: Uint8Array | 'p3' | undefined
-  /** Row by row. The data of a tile is only valid until the next one is requested. */
+  /** The tiles in row-major order. A tile's data is only valid until the next tile is requested. */
   readonly tiles: Iterable<Tile>
 }
 
+/** Decodes HEIC files tile by tile, using an instance of libheif compiled to WebAssembly. */
 export class HeicDecoder {
   readonly #lib: Libheif
-  /** Addresses at which functions store their error and their result. */
+  /** Addresses in WebAssembly memory where libheif functions store their error and their result. */
   readonly #error: number
   readonly #result: number
 
-  /** @param path of `libheif.js` */
+  /**
+   * Loads libheif.
+   * @param path the path of `libheif.js`
+   */
   constructor(path: string) {
     const wasmBinary = readFileSync(path.replace(/js$/, 'wasm'))
     this.#lib = createRequire(path)(path)({ wasmBinary })
@@ -71,9 +82,10 @@ export class HeicDecoder {
   }
 
   /**
-   * Passes the primary picture to `use`, or its embedded thumbnail if that is large enough for a square of `side` pixels.
+   * Passes the primary image to `use`, or its embedded thumbnail if that is large enough for a
+   * square of `side` pixels.
    *
-   * @throws INVALID_ARGUMENT if the file is damaged
+   * @throws INVALID_ARGUMENT if the file is corrupt
    */
   decode<T>(bytes: Uint8Array, side: number, use: (picture: TiledPicture) => T): T {
     const file = this.#allocate(bytes.length)
@@ -103,12 +115,12 @@ export class HeicDecoder {
     try {
       handle = this.#check('heif_image_handle_get_thumbnail', primary, this.#field(0), this.#result)
       const [small, large] = [this.#sizeOf(handle), this.#sizeOf(primary)]
-      // Some editors crop or turn a picture, and leave its thumbnail as it was.
+      // Some editors crop or rotate an image without updating its thumbnail.
       const hasSameShape = Math.abs((small.height * large.width) / large.height - small.width) < 3
       const isSharp = Math.max(small.width, small.height) >= side * EMBEDDED_SHARE_MIN
       return hasSameShape && isSharp ? use(this.#pictureOf(handle)) : undefined
     } catch {
-      // The picture itself may be intact.
+      // The primary image may still be intact.
       return undefined
     } finally {
       this.#call('heif_image_handle_release', handle)
@@ -172,16 +184,20 @@ export class HeicDecoder {
     }
   }
 
-  /** The tiles of the turned picture. Undefined if it must be decoded as a whole: it has one tile, or is cropped. */
+  /**
+   * Returns the tile grid of the rotated image, or undefined if the image has to be decoded as a
+   * whole because it is cropped or has only one tile.
+   */
   #gridOf(handle: number): Grid | undefined {
     const { width, height } = this.#sizeOf(handle)
-    // The numbers are those of the fields of `struct heif_image_tiling`.
+    // The indexes refer to the fields of `struct heif_image_tiling`.
     this.#check('heif_image_handle_get_image_tiling', handle, 0, this.#result)
     if (this.#field(5) * this.#field(6) !== width * height) return undefined
     this.#check('heif_image_handle_get_image_tiling', handle, 1, this.#result)
     const [columns, rows] = [this.#field(1), this.#field(2)]
     const [tileWidth, tileHeight] = [this.#field(3), this.#field(4)]
-    // The offsets tell only at which edges tiles reach over, not how far: findings/libheif-tile-offset.sh.
+    // The offsets only indicate which edges the tiles extend beyond, not by how much; see
+    // findings/libheif-tile-offset.sh.
     const top = this.#field(7) === 0 ? 0 : rows * tileHeight - height
     const left = this.#field(8) === 0 ? 0 : columns * tileWidth - width
     return columns * rows > 1 ? { columns, rows, tileWidth, tileHeight, top, left } : undefined
@@ -225,7 +241,10 @@ export class HeicDecoder {
     return this.#lib[`_${name}`]!(...args)
   }
 
-  /** Calls a function that returns a `struct heif_error`. @returns the first field of its result */
+  /**
+   * Calls a libheif function that returns a `struct heif_error`, and throws if it reports an error.
+   * @returns the first field of the function's result
+   */
   #check(name: string, ...args: number[]): number {
     this.#call(name, this.#error, ...args)
     const code = this.#lib.HEAPU32[this.#error / 4]

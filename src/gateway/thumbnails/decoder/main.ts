@@ -1,6 +1,7 @@
 /**
- * The decoder process, which the build writes to `dist/decoder.js`. The libraries that parse hostile files are compiled
- * to WebAssembly, so a memory error in them stays within their own memory.
+ * Entry point of the decoder process, which is built to `dist/decoder.js`. The libraries that parse
+ * untrusted files are compiled to WebAssembly, so any memory corruption is confined to their own
+ * memory.
  */
 import { once } from 'node:events'
 import { setFlagsFromString } from 'node:v8'
@@ -24,14 +25,15 @@ async function read(range: ByteRange): Promise<Uint8Array> {
   return bytes
 }
 
-/** Loads the libraries that a job needs, and returns the function that does it. */
+/** Loads the libraries that a job needs, and returns a function that runs the job. */
 async function prepare(job: DecoderJob, timeout: number): Promise<() => Promise<Uint8Array>> {
   switch (job.type) {
     case 'exif':
       return withTimeout(() => Buffer.from(exifTimeOf(job.bytes)), timeout)
     case 'container': {
       const timeOf = await loadContainerReader(job.mediainfo)
-      // MediaInfo reports a damaged file by an empty result, so an error means that the library has failed.
+      // MediaInfo returns an empty result for a corrupt file, so an error means that the library
+      // itself has failed.
       return () => timeOf({ ...job, read }).then((time) => Buffer.from(time), exit)
     }
     case 'thumbnail':
@@ -39,7 +41,10 @@ async function prepare(job: DecoderJob, timeout: number): Promise<() => Promise<
   }
 }
 
-/** The node enforces the time limit, but it may be killed meanwhile. Only `vm` can interrupt synchronous code. */
+/**
+ * Wraps synchronous work in a timeout, using `vm` because nothing else can interrupt synchronous
+ * code. The node enforces the time limit too, but it may be killed in the meantime.
+ */
 function withTimeout(work: () => Uint8Array, timeout: number): () => Promise<Uint8Array> {
   return async () => runInNewContext('work()', { work }, { timeout })
 }
@@ -48,7 +53,8 @@ async function handle(request: DecoderRequest): Promise<void> {
   if (request.type !== 'job') return
   const work = await prepare(request.job, request.timeoutMs)
   const bytes = await work().catch((error) => {
-    // After a trap or an interruption, a library's state is undefined. Other errors report a damaged file.
+    // After a trap or an interruption, the library's state is undefined. Any other error indicates
+    // a corrupt file.
     if (error instanceof WebAssembly.RuntimeError || error?.code === 'ERR_SCRIPT_EXECUTION_TIMEOUT')
       throw error
     return new Uint8Array()
@@ -56,7 +62,7 @@ async function handle(request: DecoderRequest): Promise<void> {
   send({ type: 'result', bytes, residentBytes: process.memoryUsage.rss() })
 }
 
-/** `process.exit` would wait for the threads of libvips. */
+/** Kills this process immediately. `process.exit` would wait for the libvips threads. */
 function exit(): never {
   process.kill(process.pid, 'SIGKILL')
   throw new DpsError('INTERNAL', 'the process was not killed')

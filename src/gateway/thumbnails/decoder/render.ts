@@ -1,4 +1,4 @@
-/** Makes thumbnails with libvips, which shrinks a picture while it decodes it. */
+/** Renders thumbnails with libvips, which downscales an image while decoding it. */
 import { DpsError } from '../../../base/index.js'
 import type { ThumbnailJob } from '../decoder-protocol.js'
 import { HeicDecoder, type TiledPicture } from './heic.js'
@@ -6,15 +6,21 @@ import { freeImages, loadVips, type Vips, type VipsImage } from './vips.js'
 
 const QUALITY = 72
 const WHITE = 255
-/** Phones take up to 200 megapixels. A small file can claim far more, and would keep the decoder busy. */
+/**
+ * Maximum number of pixels in an image. Phone cameras produce up to 200 megapixels, but a small
+ * file can claim far more and tie up the decoder.
+ */
 const PIXELS_MAX = 250_000_000
-/** The factors by which libjpeg can shrink while it decodes, the largest first. */
+/** Factors by which libjpeg can downscale while decoding, largest first. */
 const JPEG_FACTORS = [8, 4, 2]
 
 let loading: Promise<Vips> | undefined
 let heic: HeicDecoder | undefined
 
-/** Loads the libraries that the job needs. The returned function makes the JPEG, and throws if the picture is damaged. */
+/**
+ * Loads the libraries that the job needs. The returned function renders the JPEG, and throws if the
+ * image is corrupt.
+ */
 export async function loadRenderer(job: ThumbnailJob): Promise<() => Uint8Array> {
   const { bytes, side, libvips, libheif } = job
   loading ??= loadVips(libvips)
@@ -27,7 +33,7 @@ export async function loadRenderer(job: ThumbnailJob): Promise<() => Uint8Array>
           ? shrinkFile(vips, bytes, side)
           : heic!.decode(bytes, side, (picture) => shrinkTiles(vips, picture, side))
       const opaque = image.hasAlpha() ? image.flatten({ background: WHITE }) : image
-      // Without metadata, because it may say where the picture was taken.
+      // Strip the metadata, because it may reveal where the photo was taken.
       return opaque.jpegsaveBuffer({ Q: QUALITY, keep: 'none' })
     } finally {
       freeImages(vips)
@@ -35,7 +41,10 @@ export async function loadRenderer(job: ThumbnailJob): Promise<() => Uint8Array>
   }
 }
 
-/** The options with which libvips fits a picture into the square, turns it upright and converts it to sRGB. */
+/**
+ * Returns the options with which libvips fits an image into the square, rotates it upright and
+ * converts it to sRGB.
+ */
 function fitting(image: VipsImage) {
   const hasProfile = image.getTypeof('icc-profile-data') !== 0
   return { size: 'down', ...(hasProfile && { output_profile: 'srgb' }) }
@@ -51,7 +60,7 @@ function shrinkFile(vips: Vips, bytes: Uint8Array, side: number): VipsImage {
   checkSize(header)
   if (header.getString('vips-loader') !== 'jpegload_buffer')
     return vips.Image.thumbnailBuffer(bytes, side, fitting(header))
-  // By itself, libvips decodes at least twice the wanted size, which takes half as long again.
+  // By default, libvips decodes at twice the requested size or more, which takes 50 % longer.
   const longest = Math.max(header.width, header.height)
   const shortest = Math.min(header.width, header.height)
   const shrink = JPEG_FACTORS.find((factor) => longest >= factor * side && shortest >= factor) ?? 1
@@ -59,7 +68,9 @@ function shrinkFile(vips: Vips, bytes: Uint8Array, side: number): VipsImage {
   return image.thumbnailImage(side, fitting(header))
 }
 
-/** Shrinks each tile as soon as it is decoded, so that the whole picture is never in memory. */
+/**
+ * Downscales each tile as soon as it is decoded, so that the full-size image is never in memory.
+ */
 function shrinkTiles(vips: Vips, picture: TiledPicture, side: number): VipsImage {
   checkSize(picture)
   const factor = shrinkFactor(picture, side)
@@ -86,7 +97,10 @@ function shrinkTiles(vips: Vips, picture: TiledPicture, side: number): VipsImage
   return image.thumbnailImage(side, fitting(image))
 }
 
-/** The largest factor that leaves enough pixels and divides the tiles, so that they have no seams. */
+/**
+ * Returns the largest downscaling factor that leaves enough pixels and divides the tile size
+ * evenly, which avoids seams between tiles.
+ */
 function shrinkFactor(picture: TiledPicture, side: number): number {
   const { width, height, columns, tileWidth, tileHeight } = picture
   const divides = (factor: number) =>

@@ -5,18 +5,24 @@ import type createVips from 'wasm-vips'
 export type Vips = Awaited<ReturnType<typeof createVips>>
 export type VipsImage = InstanceType<Vips['Image']>
 
-/** libvips has loaders for many more formats, some of which have not been fuzzed. */
+/**
+ * The only libvips loaders that are enabled. It has loaders for many more formats, some of which
+ * have not been fuzzed.
+ */
 const LOADERS = ['Jpeg', 'Png', 'Webp', 'Nsgif'].map((format) => `VipsForeignLoad${format}Buffer`)
-/** The calls of Emscripten's file system through which the module can name a file. */
+/** The functions of Emscripten's file system through which the module can access a file by path. */
 const PATH_CALLS = ['open', 'stat', 'lstat', 'unlink', 'rmdir']
 
-/** The parts of the module that its type declarations leave out. */
+/** The parts of the module that are missing from its type declarations. */
 interface EmscriptenModule {
   FS: Record<string, (path: string, ...rest: unknown[]) => unknown>
   setAutoDeleteLater(isOn: boolean): void
 }
 
-/** @param path of `vips-node.js` */
+/**
+ * Loads libvips with a single thread, no cache, no file access, and only the required loaders.
+ * @param path the path of `vips-node.js`
+ */
 export async function loadVips(path: string): Promise<Vips> {
   const create: typeof createVips = createRequire(path)(path)
   const vips = (await create({ dynamicLibraries: [] })) as Vips & EmscriptenModule
@@ -30,7 +36,10 @@ export async function loadVips(path: string): Promise<Vips> {
   return vips
 }
 
-/** The build of wasm-vips for Node.js passes its system calls to the real file system. Afterwards, no file exists for it. */
+/**
+ * Makes every file appear not to exist for the module. The Node.js build of wasm-vips would
+ * otherwise pass its system calls through to the real file system.
+ */
 function denyFileAccess({ FS }: EmscriptenModule): void {
   for (const name of PATH_CALLS) {
     const call = FS[name]!.bind(FS)

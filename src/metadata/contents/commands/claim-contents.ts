@@ -1,6 +1,6 @@
 /**
- * `claimContents`: a node reports that it has these contents on disk, although the state doesn't name it as a
- * holder. After a rebuild, the state learns in this way where the contents are.
+ * `claimContents`: a node reports files that it has on disk even though the state doesn't list it
+ * as their holder. This is how the state learns where the data is after a rebuild.
  */
 import * as wire from '../../../wire/state/messages.js'
 import { keepingPolicies } from '../extents.js'
@@ -21,7 +21,7 @@ export const claimContents = contentCommand({
     checkHolders(draft.view, [peerId])
     let looked = 0
     for (const fileId of fileIds) {
-      // The node claims the remaining contents with its next command.
+      // The node will claim the remaining files in its next command.
       if (draft.extentChanges >= COMMAND_EXTENTS_MAX) break
       looked++
       const content = draft.content(fileId)

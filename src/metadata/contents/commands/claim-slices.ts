@@ -1,6 +1,7 @@
 /**
- * `claimSlices`: members have the slices of a content that has no holder. After a rebuild, the content gets them back as
- * they are, so no node needs room for a whole copy.
+ * `claimSlices`: reports that members have the slices of a file that has no holders. After a
+ * rebuild, this reattaches the slices as they are, so that no node needs free space for a full
+ * copy.
  */
 
 import { DpsError } from '../../../base/index.js'

@@ -1,4 +1,4 @@
-/** `confirmExtents`: a holder reports that it has everything of these extents on disk. */
+/** `confirmExtents`: a holder reports that it has all of its data for these extents on disk. */
 
 import * as wire from '../../../wire/state/messages.js'
 import { afterConfirming, holderOn } from '../extents.js'

@@ -12,7 +12,10 @@ interface ContentCommand<T extends string, C, R> extends Omit<CommandDefinition<
   apply(draft: LedgerDraft, command: NoInfer<C>, context: ApplyContext): NoInfer<R>
 }
 
-/** Defines a command that works on a `LedgerDraft`. It is written to the state unless `apply` throws. */
+/**
+ * Defines a command that operates on a `LedgerDraft`. The draft is written to the state unless
+ * `apply` throws.
+ */
 export function contentCommand<const T extends string, C extends object, R = Nothing>(
   definition: ContentCommand<T, C, R>,
 ): CommandHandler<T, C, R> {

@@ -1,4 +1,6 @@
-/** The records of contents and extents, as one command reads and changes them. Pure. */
+/**
+ * Gives a single command read and write access to content and extent records. This module is pure.
+ */
 
 import { assert, DpsError } from '../../../base/index.js'
 import type {
@@ -44,10 +46,14 @@ import {
 import { tierKey } from '../tiers.js'
 import type { ExtentNumber, FileId } from '../types.js'
 
+/**
+ * Buffers one command's changes to the ledger, and keeps the derived records consistent with them:
+ * placements, unconfirmed extents, cold totals, the tier index and the change log.
+ */
 export class LedgerDraft {
   readonly records: RecordDraft
   readonly view: Draft
-  /** Number of changes of extents so far. A command that takes many steps can end early because of it. */
+  /** Number of extent changes so far. Commands with many steps use it to stop early. */
   extentChanges = 0
   /** The log index of the command. */
   readonly #version: number
@@ -63,10 +69,18 @@ export class LedgerDraft {
     this.#version = index
   }
 
+  /**
+   * Returns the content record of a file, including this command's changes, or undefined if there
+   * is none.
+   */
   content(fileId: FileId): ContentRecord | undefined {
     return this.records.slot(contentKey(fileId), CONTENTS).now
   }
 
+  /**
+   * Writes a content record, or deletes it if `record` is undefined, and updates the cold totals
+   * and the indexes that depend on it.
+   */
   setContent(fileId: FileId, record: ContentRecord | undefined): void {
     const slot = this.records.slot(contentKey(fileId), CONTENTS)
     const before = slot.now
@@ -83,7 +97,10 @@ export class LedgerDraft {
     this.records.set(slot, countCold(slot.now, content, by))
   }
 
-  /** Keeps the index of tiers. A content that has just got a cold rule counts as used now. */
+  /**
+   * Updates the tier index and returns the record to store. Content that has just become subject to
+   * a cold rule is treated as last used now.
+   */
   #tiered(fileId: FileId, before: ContentRecord | undefined, record: ContentRecord | undefined) {
     const isUnlisted = record && record.vault === undefined && record.usedAtMs === undefined
     const after =
@@ -94,10 +111,18 @@ export class LedgerDraft {
     return after
   }
 
+  /**
+   * Returns the segments of a file, starting with its index, or undefined if the file is not
+   * segmented.
+   */
   segments(fileId: FileId): readonly Segment[] | undefined {
     return joinedPages((page) => this.records.slot(segmentsKey(fileId, page), SEGMENTS).now)
   }
 
+  /**
+   * Replaces a file's segment list, or deletes it if `segments` is omitted. The segments' reference
+   * counts are not changed.
+   */
   setSegments(fileId: FileId, segments: readonly Segment[] = []): void {
     const count = Math.max(segments.length, this.segments(fileId)?.length ?? 0)
     this.extentChanges += count
@@ -111,7 +136,10 @@ export class LedgerDraft {
     this.#noteUntidy(fileId)
   }
 
-  /** Lists a segmented file for the rewriter if it doesn't need all of its segments, or may be public. */
+  /**
+   * Flags a segmented file for the rewriter if it uses only part of some segment, or if it may be
+   * public. Otherwise clears the flag.
+   */
   #noteUntidy(fileId: FileId): void {
     const segments = this.segments(fileId) ?? []
     const mayBePublic = this.content(fileId)?.policies.some(
@@ -121,21 +149,27 @@ export class LedgerDraft {
     this.records.flag(untidyFileKey(fileId), isUntidy)
   }
 
+  /**
+   * Returns the stored record of a policy, or undefined if there is none. Unmodified built-in
+   * policies have no record.
+   */
   policy(name: string): Policy | undefined {
     return this.records.slot(policyKey(name), POLICIES).now
   }
 
+  /** Stores a policy's record, or deletes it if `policy` is undefined. */
   setPolicy(name: string, policy: Policy | undefined): void {
     this.records.set(this.records.slot(policyKey(name), POLICIES), policy)
   }
 
-  /** The number of entries with a policy. Past versions don't count. */
+  /** Returns the number of entries that use a policy, not counting earlier versions. */
   usesOf(policy: string): number {
     return this.records.slot(policyUsesKey(policy), POLICY_USES).now ?? 0
   }
 
   /**
-   * Counts the reference of an entry or a pin that was added or removed. Built-in policies are not counted, because they can't be removed.
+   * Updates a policy's use count when an entry or a pin is added or removed. Built-in policies are
+   * not counted, because they can't be removed.
    */
   countUse(reference: string, by: 1 | -1): void {
     const policy = isPinPolicy(reference) ? plainPolicy(reference) : reference
@@ -145,18 +179,19 @@ export class LedgerDraft {
     this.records.set(slot, uses === 0 ? undefined : uses)
   }
 
-  /** Undefined for a number that is not in use any more. */
+  /** Returns an extent's record, or undefined if the extent no longer exists. */
   findExtent(extent: ExtentNumber): ExtentRecord | undefined {
     return this.records.slot(extentKey(extent), EXTENTS).now
   }
 
+  /** Returns the record of an extent that must exist. */
   extent(extent: ExtentNumber): ExtentRecord {
     const record = this.findExtent(extent)
     assert(record !== undefined, `extent ${extent} has no record`)
     return record
   }
 
-  /** Creates the record of an extent with a new number, and notifies its holders. */
+  /** Creates the record for a newly allocated extent number, and notifies the extent's holders. */
   addExtent(extent: ExtentNumber, record: Omit<ExtentRecord, 'version'>): void {
     this.extentChanges++
     const slot = this.records.newSlot(extentKey(extent), EXTENTS)
@@ -166,13 +201,16 @@ export class LedgerDraft {
     this.#note(slot.key)
   }
 
-  /** Changes an extent, and notifies the holders that are new, changed or removed. */
+  /** Updates an extent's record, and notifies the holders that were added, changed or removed. */
   setExtent(extent: ExtentNumber, record: Omit<ExtentRecord, 'version'>): void {
     const holders = this.#outgrowsPlan(extent, record) ? recalled(record.holders) : record.holders
     this.#setExtent(extent, { ...record, holders, version: this.#version })
   }
 
-  /** Whether holders are leaving by a plan for fewer whole copies than the extent needs from now on. */
+  /**
+   * Checks whether holders are leaving under a placement plan that assumed fewer full copies than
+   * the extent now needs.
+   */
   #outgrowsPlan(extent: ExtentNumber, after: Omit<ExtentRecord, 'version'>): boolean {
     const isLeft = after.holders.some(({ state }) => state === 'leaving')
     if (!isLeft || after.coding !== undefined) return false
@@ -184,7 +222,10 @@ export class LedgerDraft {
     return wanted(after) > wanted(this.extent(extent))
   }
 
-  /** Like `setExtent`, but the version stays, so that other holders can still confirm what they looked at. */
+  /**
+   * Updates an extent's holders after a confirmation. Unlike `setExtent`, it keeps the extent's
+   * version, so that other holders can still confirm the version that they checked.
+   */
   setConfirmed(extent: ExtentNumber, holders: readonly Holder[]): void {
     this.#setExtent(extent, { ...this.extent(extent), holders })
   }
@@ -202,11 +243,11 @@ export class LedgerDraft {
     const gone = before.filter((each) => !after.includes(each))
     const added = after.filter((each) => !before.includes(each))
     for (const { peerId } of [...gone, ...added]) {
-      // A node can be in the list twice.
+      // A node can appear in the list twice.
       const isHolder = after.some((each) => each.peerId === peerId)
       this.#assign(extent, peerId, isHolder)
     }
-    // It must confirm again, although its own record may be the same.
+    // Notify the verifying holder, which must confirm again even if its own entry is unchanged.
     const verifying = verifyingHolder(after)
     if (verifying !== undefined) this.#assign(extent, verifying.peerId, true)
     this.#noteUnconfirmed(extent, before, after)
@@ -224,6 +265,7 @@ export class LedgerDraft {
     }
   }
 
+  /** Deletes an extent together with its placements and slices, and notifies its holders. */
   removeExtent(extent: ExtentNumber): void {
     this.extentChanges++
     const slot = this.records.slot(extentKey(extent), EXTENTS)
@@ -234,12 +276,14 @@ export class LedgerDraft {
     this.#note(slot.key)
   }
 
+  /** Creates the content record of an erasure-coded slice and adds it to the extent. */
   addSlice(extent: ExtentNumber, fileId: FileId, sizeBytes: number): void {
     const policies = [{ policy: SLICE_POLICY, references: 1 }]
     this.setContent(fileId, { sizeBytes, policies, extent })
     this.setExtentContent(extent, fileId, true)
   }
 
+  /** Deletes the content records of an extent's slices. Does nothing if `coding` is undefined. */
   removeSlices(extent: ExtentNumber, coding: ExtentCoding | undefined): void {
     for (const fileId of coding?.slices ?? []) {
       this.setContent(fileId, undefined)
@@ -251,7 +295,10 @@ export class LedgerDraft {
     this.#flag(placementKey(peerId, extent), isHolder)
   }
 
-  /** Writes the key even if nothing changes: the holders of the extent then check the content again. */
+  /**
+   * Adds a file to an extent or removes it. The key is written even if its value doesn't change,
+   * which prompts the extent's holders to check the file again.
+   */
   setExtentContent(extent: ExtentNumber, fileId: FileId, isIn: boolean): void {
     this.#flag(extentContentKey(extent, fileId), isIn)
   }
@@ -266,7 +313,11 @@ export class LedgerDraft {
   }
 }
 
-/** @throws INVALID_ARGUMENT if the content has another size */
+/**
+ * Checks that a content record has the expected size.
+ *
+ * @throws INVALID_ARGUMENT if the size differs
+ */
 export function checkSize({ sizeBytes }: ContentRecord, expected: number): void {
   if (sizeBytes === expected) return
   throw new DpsError('INVALID_ARGUMENT', `the content has ${sizeBytes} bytes, not ${expected}`)

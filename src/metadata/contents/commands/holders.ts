@@ -1,4 +1,4 @@
-/** Checks the holders that a command names. Pure. */
+/** Validates the holders that a command specifies. This module is pure. */
 
 import { DpsError } from '../../../base/index.js'
 import type { WrittenExtent } from '../../../wire/state/types.js'
@@ -7,17 +7,19 @@ import { readCluster, readNode } from '../../members/index.js'
 import { isReadableFrom, newHolders } from '../extents.js'
 import { HOLDERS_MAX } from '../limits.js'
 
-/** Whether the node is a member of the cluster. */
+/** Checks whether the node is a member of the cluster. */
 function canHold(view: Getter, peerId: string): boolean {
   const node = readNode(view, peerId)
-  // Before the first leader has written the cluster's record, no member has one.
+  // No member has a node record until the first leader has written the cluster record.
   return node === undefined ? readCluster(view) === undefined : node.state !== 'removed'
 }
 
 /**
- * @param kept holders that need not be members
- * @throws INVALID_ARGUMENT unless there are 1 to `HOLDERS_MAX` different ones, FAILED_PRECONDITION if one is not a
- * member of the cluster
+ * Validates the number of holders and their membership in the cluster.
+ *
+ * @param kept holders that are exempt from the membership check
+ * @throws INVALID_ARGUMENT unless there are between 1 and `HOLDERS_MAX` distinct holders
+ * @throws FAILED_PRECONDITION if a holder is not a member of the cluster
  */
 export function checkHolders(
   view: Getter,
@@ -30,9 +32,13 @@ export function checkHolders(
 }
 
 /**
- * A holder that was removed from the cluster during the write doesn't count. It is replaced like any former member.
+ * Checks that a newly written extent is readable from its confirmed holders. A holder that was
+ * removed from the cluster during the write doesn't count, and is later replaced like any other
+ * former member.
  *
- * @throws INVALID_ARGUMENT for wrong holders, FAILED_PRECONDITION if the extent can't be read from the confirmed members
+ * @throws INVALID_ARGUMENT if the list of holders is invalid
+ * @throws FAILED_PRECONDITION if the extent can't be read from the confirmed holders that are still
+ *   members
  */
 export function checkWritten(view: Getter, { holders, coding }: WrittenExtent): void {
   checkCount(holders.map(({ peerId }) => peerId))

@@ -22,7 +22,8 @@ export const placeExtents = contentCommand({
     let placed = 0
     for (const { extent, version, holders, spares = [] } of extents) {
       const record = draft.findExtent(extent)
-      // A slice keeps its holder until another node is free, also one that is no member any more.
+      // A slice keeps its holder until another node is available, even if that holder is no longer
+      // a member.
       const kept = holders.filter((node) =>
         holders.every((each, at) => each !== node || hasSlice(record, node, at)),
       )

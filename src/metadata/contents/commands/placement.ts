@@ -1,4 +1,4 @@
-/** Puts contents into extents and takes them out. Pure. */
+/** Adds files to extents and removes them. This module is pure. */
 
 import { DpsError } from '../../../base/index.js'
 import type {
@@ -19,8 +19,9 @@ import type { LedgerDraft } from './draft.js'
 import { findRoom, rememberOpen } from './room.js'
 
 /**
- * Puts a content into a new extent. With whole copies, it joins an open extent of the putter if there is one with room,
- * and with the same policies and holders.
+ * Assigns a file to an extent and returns the extent's number. A file stored as full copies joins
+ * one of the writing node's open extents if one has enough space and the same policies and holders.
+ * Otherwise a new extent is created.
  */
 export function placeContent(
   draft: LedgerDraft,
@@ -49,7 +50,10 @@ export function placeContent(
   return extent
 }
 
-/** Gives an extent other holders, and another code or none. The former holders are released at once. */
+/**
+ * Replaces an extent's holders and erasure code with the newly written ones. The previous holders
+ * are released immediately.
+ */
 export function replaceHolders(
   draft: LedgerDraft,
   extent: ExtentNumber,
@@ -63,7 +67,9 @@ export function replaceHolders(
   })
 }
 
-/** Adds the records of the slices. */
+/**
+ * Returns the holders and coding for a newly written extent, and creates the records of its slices.
+ */
 function storedAsWritten(
   draft: LedgerDraft,
   extent: ExtentNumber,
@@ -108,7 +114,7 @@ function join(
   draft.setExtentContent(extent, fileId, true)
 }
 
-/** Removes a content from its extent. The extent is removed with its last content. */
+/** Removes a file from its extent, and deletes the extent if it is now empty. */
 export function takeOut(
   draft: LedgerDraft,
   extent: ExtentNumber,
@@ -135,13 +141,19 @@ export function takeOut(
   if (purge !== undefined) markSlices(draft, extent, purge)
 }
 
-/** Notes that a segment or a slice has purged bytes. Then it is rewritten, and erased when it is gone. */
+/**
+ * Records that a segment or slice contains purged data, so that it is rewritten and then erased
+ * once it is no longer referenced.
+ */
 export function markPurged({ records }: LedgerDraft, fileId: FileId, purge: PurgeRecord): void {
   const slot = records.slot(purgeKey(fileId), PURGES)
   if (slot.now === undefined) records.set(slot, { ...purge, isPart: true })
 }
 
-/** Like {@link markPurged}, for the slices of an extent, if it has any. */
+/**
+ * Applies {@link markPurged} to all slices of an extent and marks the extent for rewriting. Does
+ * nothing if the extent is not erasure coded.
+ */
 export function markSlices(draft: LedgerDraft, extent: ExtentNumber, purge: PurgeRecord): void {
   const record = draft.findExtent(extent)
   if (record?.coding === undefined) return
@@ -149,7 +161,7 @@ export function markSlices(draft: LedgerDraft, extent: ExtentNumber, purge: Purg
   draft.setExtent(extent, { ...record, coding: { ...record.coding, isStale: true } })
 }
 
-/** The same holders, none of which lacks this content. */
+/** Returns the holders with `fileId` removed from their lists of missing files. */
 export function withoutMissing(holders: readonly Holder[], fileId: FileId): readonly Holder[] {
   const isMissing = (each: FileId) => isSameFile(each, fileId)
   if (!holders.some(({ missing }) => missing.some(isMissing))) return holders
@@ -160,7 +172,10 @@ export function withoutMissing(holders: readonly Holder[], fileId: FileId): read
   )
 }
 
-/** Adds a content to an extent's policies, or removes it from them. */
+/**
+ * Returns an extent's policy reference counts after adding (`by` is 1) or removing (`by` is -1) one
+ * file.
+ */
 export function countContent(
   policies: readonly PolicyReferences[],
   content: Pick<ContentRecord, 'policies'>,

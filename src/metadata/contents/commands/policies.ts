@@ -1,4 +1,4 @@
-/** `setPolicy` and `removePolicy`. Pure. */
+/** The `setPolicy` and `removePolicy` commands. This module is pure. */
 
 import { DpsError, plural } from '../../../base/index.js'
 import { isErasureCode } from '../../../content/index.js'
@@ -71,8 +71,12 @@ function checkName(name: string): void {
 }
 
 /**
- * @throws INVALID_ARGUMENT unless the policy has 1 to 9 copies or an erasure code from 2+1 to 16+4, and `minCopies` and
- * `zones` fit that. Also if cold files would be announced or kept local, or become cold in less than a second
+ * Validates a policy's settings.
+ *
+ * @throws INVALID_ARGUMENT unless the policy has 1 to 9 copies or an erasure code from 2+1 to 16+4,
+ *   and `minCopies` and `zones` are compatible with that
+ * @throws INVALID_ARGUMENT if a cold rule is combined with `announce` or `keepLocal`, or has a
+ *   delay of less than one second
  */
 export function checkPolicy({
   needed,
@@ -117,7 +121,10 @@ export function checkPolicy({
   }
 }
 
-/** Nodes announce a content when it gets its policy, so this can't change afterwards. */
+/**
+ * Rejects a change to `announce` for a policy that is built in or in use, because nodes announce a
+ * file at the time it is given its policy.
+ */
 function checkAnnouncing(draft: LedgerDraft, name: string, { announce }: Policy): void {
   const before = CHANGEABLE.get(name) ?? (draft.usesOf(name) > 0 ? draft.policy(name) : undefined)
   if (before === undefined || before.announce === announce) return

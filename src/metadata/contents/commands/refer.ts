@@ -1,4 +1,4 @@
-/** References to contents. Pure. */
+/** Reference counting for content records. This module is pure. */
 
 import { assert, DpsError } from '../../../base/index.js'
 import type {
@@ -30,22 +30,27 @@ import { countContent, placeContent, takeOut, withoutMissing } from './placement
 export interface NewReference {
   sizeBytes: number
   policy: string
-  /** Peer id of the node that has written the content. */
+  /** Peer id of the node that wrote the data. */
   putter: string
-  /** Undefined if the putter has written nothing, because it expects the cluster to have the content. */
+  /**
+   * Where the data was written. Undefined if the node wrote nothing because it expects the cluster
+   * to have the data already.
+   */
   written: WrittenContent | undefined
   /**
-   * If the cluster has the content already, one of the new copies is kept if fewer online nodes than this have one.
-   * Otherwise the written bytes are not needed.
+   * The desired number of copies. If the cluster already has the content, one of the new copies is
+   * kept only if fewer than this many online nodes have a copy. Otherwise the newly written data is
+   * not needed.
    */
   copies: number
 }
 
 /**
- * Adds a reference to a content, and creates the content if there is none.
+ * Adds a reference to a content record, creating the record if it doesn't exist.
  *
- * @throws INVALID_ARGUMENT if the content has another size or is a slice, UNAVAILABLE (CONTENT_GONE) if it needs a content that is gone,
- * FAILED_PRECONDITION if the written bytes can't replace those that a vault has lost
+ * @throws INVALID_ARGUMENT if the existing record has a different size or is a slice
+ * @throws UNAVAILABLE (CONTENT_GONE) if the reference depends on content that no longer exists
+ * @throws FAILED_PRECONDITION if the written data can't replace the data that a vault has lost
  */
 export function refer(draft: LedgerDraft, fileId: FileId, reference: NewReference): void {
   const { sizeBytes, policy, written, putter } = reference
@@ -58,11 +63,11 @@ export function refer(draft: LedgerDraft, fileId: FileId, reference: NewReferenc
     return
   }
   checkSize(found, sizeBytes)
-  // It is removed with its extent, whatever else refers to it.
+  // A slice is deleted together with its extent, regardless of any other references to it.
   if (namesOf(found).includes(SLICE_POLICY)) {
     throw new DpsError('INVALID_ARGUMENT', 'this CID names an erasure coded slice, not a file')
   }
-  // A segment can't get segments, so the put would succeed and leave the file lost.
+  // A segment can't itself be segmented, so the put would succeed while the file remained lost.
   if (found.fault && written && 'segments' in written && isSegment(found)) {
     const message =
       'a vault has lost this file, and a later version still refers to its bytes there'
@@ -76,13 +81,19 @@ export function refer(draft: LedgerDraft, fileId: FileId, reference: NewReferenc
   referCopy(draft, fileId, policy)
 }
 
-/** Not ABORTED, which callers take for a conflict with the version that they expect. */
+/**
+ * Returns the CONTENT_GONE error. Its code is not ABORTED, because callers interpret that as a
+ * version conflict.
+ */
 function isGone(): DpsError {
   const message = 'the file shares its bytes with one that was removed or rewritten meanwhile'
   return new DpsError('UNAVAILABLE', message, { reason: 'CONTENT_GONE', hint: 'try again' })
 }
 
-/** Saves the record of a content that has neither an extent nor segments now. */
+/**
+ * Stores a content record that currently has neither an extent nor segments, using the location in
+ * `written`.
+ */
 function store(
   draft: LedgerDraft,
   fileId: FileId,
@@ -109,10 +120,11 @@ function store(
 }
 
 /**
- * Keeps an existing content as it was written anew, and releases the former extent or segments.
+ * Switches existing content to a newly written copy, and releases its previous extent or segments.
  *
- * @returns false if nothing has changed, because the content is a segment, which can't have segments
- * @throws UNAVAILABLE (CONTENT_GONE) if one of the segments is gone
+ * @returns false if nothing changed because the content is a segment, which can't itself be
+ *   segmented
+ * @throws UNAVAILABLE (CONTENT_GONE) if one of the new segments no longer exists
  */
 export function storeAnew(
   draft: LedgerDraft,
@@ -125,13 +137,15 @@ export function storeAnew(
   const former = content.extent === undefined ? draft.segments(fileId) : undefined
   if (content.extent === undefined) draft.setSegments(fileId, undefined)
   else takeOut(draft, content.extent, fileId, content)
-  // First, because the former and the new segments may be partly the same.
+  // Reference the new segments before releasing the old ones, because the two sets may overlap.
   store(draft, fileId, content, written, putter)
   if (former !== undefined) passOn(draft, former, namesOf(content), [])
   return true
 }
 
-/** Releases the extent or the segments of a content, because a vault has its bytes. */
+/**
+ * Marks content as cold and releases its extent or segments, because `vault` now stores its data.
+ */
 export function cool(draft: LedgerDraft, fileId: FileId, vault: string): void {
   const { usedAtMs: _, ...content } = existing(draft, fileId)
   draft.setContent(fileId, { ...content, extent: undefined, vault })
@@ -149,11 +163,17 @@ function release(draft: LedgerDraft, fileId: FileId, content: ContentRecord): vo
 
 interface NewCopy extends Pick<NewReference, 'putter' | 'copies'> {
   written: WrittenContent
-  /** True: a pending holder doesn't wait for the other files of the extent if no online node has this one. */
+  /**
+   * If true and no online node has this file, a pending holder's copy counts immediately, without
+   * waiting until the holder has the extent's other files.
+   */
   isRescue?: boolean
 }
 
-/** Uses bytes that were written for a content that the cluster has already, if copies are lacking or it is lost. */
+/**
+ * Adopts a newly written copy of content that the cluster already has, if that content is
+ * under-replicated or lost.
+ */
 export function addWritten(
   draft: LedgerDraft,
   fileId: FileId,
@@ -174,12 +194,15 @@ export function addWritten(
     'segments' in written
       ? fewestCopies(draft, written.segments, (holder) => isOnline(draft, holder))
       : copiesOn(written, newHolders(written.holders, { isCoded: written.coding !== undefined }))
-  // Holders that are away may return, so they are only given up for at least as many.
+  // Offline holders may come back, so they are only given up for at least as many new copies.
   const isBetter = made > online && online < copy.copies && made >= fewestCopies(draft, stored)
   if (online === 0 || isBetter) storeAnew(draft, fileId, written, putter)
 }
 
-/** Removes a reference to a content. With the last one the content is removed, and its holders may free it. */
+/**
+ * Removes a reference to a content record. Removing the last reference deletes the record, and its
+ * holders may then free the data.
+ */
 export function unrefer(draft: LedgerDraft, fileId: FileId, policy: string): void {
   const before = existing(draft, fileId)
   const policies = counted(before.policies, policy, -1)
@@ -192,14 +215,14 @@ export function unrefer(draft: LedgerDraft, fileId: FileId, policy: string): voi
   release(draft, fileId, before)
 }
 
-/** Adds a reference to an existing content. No node needs the bytes for that. */
+/** Adds a reference to an existing content record. No data needs to be transferred. */
 export function referCopy(draft: LedgerDraft, fileId: FileId, policy: string): void {
   const before = existing(draft, fileId)
   draft.countUse(policy, 1)
   setPolicies(draft, fileId, before, { ...before, policies: counted(before.policies, policy, 1) })
 }
 
-/** Changes the policy of one reference to a content. */
+/** Moves one reference to a content record from the policy `from` to the policy `to`. */
 export function changeReference(
   draft: LedgerDraft,
   fileId: FileId,
@@ -223,7 +246,10 @@ function namesOf({ policies }: ContentRecord): string[] {
   return policies.map(({ policy }) => policy)
 }
 
-/** Notifies the holders if the set of policies changed, because it determines how they treat the content. */
+/**
+ * Stores a content record's new policy references. If the set of policies changed, it notifies the
+ * holders, because the policies determine how they treat the content.
+ */
 function setPolicies(
   draft: LedgerDraft,
   fileId: FileId,
@@ -244,7 +270,10 @@ function setPolicies(
   draft.setExtent(extent, { ...record, policies })
 }
 
-/** Each segment has one reference for each policy of its file. */
+/**
+ * Propagates a change in a file's policies to its segments. Each segment has one reference per
+ * policy of the file.
+ */
 function passOn(
   draft: LedgerDraft,
   segments: readonly Segment[],
@@ -260,7 +289,10 @@ function passOn(
   }
 }
 
-/** The number of nodes that must fail before one of these contents can't be read. 0 if one has no extent. */
+/**
+ * Returns the smallest number of node failures that would make any of the `stored` items
+ * unreadable, or 0 if one of them has no extent.
+ */
 function fewestCopies(
   draft: LedgerDraft,
   stored: readonly { fileId: FileId }[],
@@ -275,7 +307,7 @@ function fewestCopies(
   }, Number.POSITIVE_INFINITY)
 }
 
-/** Makes the putter another holder of a whole copy, if copies are lacking. */
+/** Adds the writing node as another holder of a full copy, if the file is under-replicated. */
 function addCopy(
   draft: LedgerDraft,
   extent: ExtentNumber,
@@ -288,7 +320,7 @@ function addCopy(
   const complete = others.filter((each) => hasBytes(each, fileId) && isOnline(draft, each))
   const isStuck = isRescue && own?.state === 'pending' && complete.length === 0
   if (own !== undefined && own.state !== 'leaving' && !isStuck) {
-    // A pending holder confirms the extent itself, when it has all of it.
+    // A pending holder confirms the extent itself once it has all of the data.
     const isLacking = own.state === 'confirmed' && !hasBytes(own, fileId)
     if (!isLacking) return
     const [found] = withoutMissing([own], fileId)
@@ -302,7 +334,8 @@ function addCopy(
     draft.setExtent(extent, { ...record, holders: [...others, added] })
     return
   }
-  // The putter doesn't have the other files of this extent, so the content moves to another extent.
+  // The writing node doesn't have this extent's other files, so move the file to a different
+  // extent.
   const holders = [...others.filter(({ state }) => state !== 'leaving'), added].map(
     (each): PlacedHolder => ({
       peerId: each.peerId,
@@ -312,7 +345,10 @@ function addCopy(
   storeAnew(draft, fileId, { holders }, putter)
 }
 
-/** A node without a record counts as online: that happens only before the cluster has its own record. */
+/**
+ * Checks whether a holder is online. A node without a record counts as online, which only happens
+ * before the cluster record exists.
+ */
 function isOnline({ view }: LedgerDraft, { peerId }: Holder): boolean {
   return (readNode(view, peerId)?.state ?? 'online') === 'online'
 }

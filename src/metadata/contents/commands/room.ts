@@ -1,4 +1,4 @@
-/** Finds an extent that a small file can join. Pure. */
+/** Finds an open extent that a small file can be added to. This module is pure. */
 import type { ExtentRecord, PlacedHolder, PolicyReferences } from '../../../wire/state/types.js'
 import { OPEN_EXTENTS } from '../codec.js'
 import { areSamePolicies } from '../extents.js'
@@ -8,8 +8,8 @@ import type { ExtentNumber } from '../types.js'
 import type { LedgerDraft } from './draft.js'
 
 /**
- * Returns the newest of the putter's open extents with the same policies and holders that has room for the file,
- * if there is one.
+ * Returns the writing node's newest open extent that has the same policies and holders and enough
+ * space for the file, or undefined if there is none.
  */
 export function findRoom(
   draft: LedgerDraft,
@@ -28,7 +28,7 @@ export function findRoom(
   })
 }
 
-/** Remembers a new extent, so that the next small files can join it. */
+/** Records a new extent as open, so that subsequent small files can be added to it. */
 export function rememberOpen(draft: LedgerDraft, putter: string, extent: ExtentNumber): void {
   const slot = openExtents(draft, putter)
   const others = (slot.now ?? []).filter((each) => {
@@ -47,13 +47,16 @@ function hasRoom({ contents, sizeBytes, coding }: ExtentRecord, moreBytes: numbe
   return isOpen && sizeBytes + moreBytes <= EXTENT_BYTES
 }
 
-/** Whether the extent has exactly these holders, and can note which of them have the file. */
+/**
+ * Checks whether the extent has exactly the `placed` holders, and whether its record can represent
+ * which of them have the file.
+ */
 function canHold({ holders }: ExtentRecord, placed: readonly PlacedHolder[]): boolean {
   return (
     holders.length === placed.length &&
     holders.every(({ peerId, state, missing }, i) => {
       if (peerId !== placed[i]!.peerId || state === 'leaving') return false
-      // The copy of a pending holder wouldn't count, and it may be the only one.
+      // A pending holder's copy wouldn't count, and it may be the only copy.
       if (placed[i]!.state === 'confirmed') return state === 'confirmed'
       return missing.length < MISSING_MAX
     })

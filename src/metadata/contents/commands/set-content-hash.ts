@@ -1,4 +1,4 @@
-/** `setContentHash`: a node has read a whole composed file, and reports its hash. */
+/** `setContentHash`: a node reports the hash of a composed file after reading it in full. */
 import * as wire from '../../../wire/state/messages.js'
 import { contentCommand } from './define.js'
 

@@ -1,4 +1,4 @@
-/** `unconfirmExtents`: a holder reports that it has lost bytes of these extents. */
+/** `unconfirmExtents`: a holder reports that it has lost data from these extents. */
 
 import * as wire from '../../../wire/state/messages.js'
 import { afterLosingAll } from '../extents.js'

@@ -1,4 +1,4 @@
-/** The locks as one command sees them. Pure. */
+/** Buffers one command's changes to file locks and lock sessions. Pure. */
 
 import { DpsError } from '../../../base/index.js'
 import type { FileLocks, LockedFile, LockSession, WaitingLock } from '../../../wire/state/types.js'
@@ -8,9 +8,13 @@ import { FILE_LOCKS, fileLocksKey, LOCK_SESSIONS, lockSessionKey } from '../code
 import { conflictsOf, granted, isSameOwner, NO_LOCKS } from '../rules.js'
 import type { LockOwner } from '../types.js'
 
-/** A chain of owners that wait for each other is followed for so many steps. */
+/** Maximum number of lock owners that deadlock detection visits in the wait-for graph. */
 const CHAIN_MAX = 256
 
+/**
+ * A command's view of file locks and lock sessions, including its own changes. Call `save` to write
+ * the changes to the state.
+ */
 export class LocksDraft {
   readonly index: number
   readonly nowMs: number
@@ -22,10 +26,15 @@ export class LocksDraft {
     this.#records = new RecordDraft(view)
   }
 
+  /**
+   * Returns a lock session, or undefined if it is closed. Does not check whether the session has
+   * expired.
+   */
   session(id: number): LockSession | undefined {
     return this.#session(id).now
   }
 
+  /** Creates or replaces a lock session. */
   setSession(id: number, session: LockSession): void {
     this.#records.set(this.#session(id), session)
   }
@@ -34,7 +43,10 @@ export class LocksDraft {
     return this.#records.slot(lockSessionKey(id), LOCK_SESSIONS)
   }
 
-  /** Ends a session. Its locks are free, and its transactions can't commit anything more. */
+  /**
+   * Closes a session. This releases its locks and closes its write transactions, so that they can
+   * no longer commit.
+   */
   endSession(id: number): void {
     const session = this.session(id)
     if (session === undefined) return
@@ -45,7 +57,10 @@ export class LocksDraft {
     this.#records.set(this.#session(id), undefined)
   }
 
-  /** The locks of a file, without those of sessions that have ended or expired. */
+  /**
+   * Returns a file's locks, excluding those of closed or expired sessions. Expired sessions are
+   * closed as a side effect.
+   */
   locks(file: LockedFile): FileLocks {
     const { held, waiting } = this.#records.slot(fileLocksKey(file), FILE_LOCKS).now ?? NO_LOCKS
     const isAlive = ({ session }: LockOwner) => this.#isAlive(session)
@@ -60,7 +75,7 @@ export class LocksDraft {
     return false
   }
 
-  /** Saves the locks of a file, after waiting ones that nothing prevents any more were given to their owners. */
+  /** Grants any waiting locks that are no longer blocked, and then stores the file's locks. */
   setLocks(file: LockedFile, locks: FileLocks): void {
     const { held, waiting, given } = granted(locks)
     for (const lock of given) this.endWait(file, lock)
@@ -69,11 +84,19 @@ export class LocksDraft {
     this.#records.set(slot, isEmpty ? undefined : { held, waiting })
   }
 
+  /**
+   * Records in the owner's session that the owner is waiting for a lock on the file. Deadlock
+   * detection uses these records.
+   */
   beginWait(file: LockedFile, { session: id, owner }: LockOwner): void {
     const session = this.session(id)!
     this.setSession(id, { ...session, waits: [...session.waits, { ...file, owner }] })
   }
 
+  /**
+   * Removes one wait recorded by `beginWait`. Does nothing if the session or the wait no longer
+   * exists.
+   */
   endWait(file: LockedFile, { session: id, owner }: LockOwner): void {
     const session = this.session(id)
     if (session === undefined) return
@@ -82,7 +105,10 @@ export class LocksDraft {
     this.setSession(id, { ...session, waits: session.waits.toSpliced(at, 1) })
   }
 
-  /** Whether an owner would wait for itself, because those that it waits for wait for it. */
+  /**
+   * Checks whether waiting for the lock would deadlock, that is, create a cycle in the wait-for
+   * graph. Returns false if the search exceeds `CHAIN_MAX` owners.
+   */
   isDeadlock(file: LockedFile, wanted: WaitingLock): boolean {
     const todo: [LockedFile, WaitingLock][] = [[file, wanted]]
     const seen = new Set<string>()
@@ -104,12 +130,13 @@ export class LocksDraft {
     return false
   }
 
+  /** Writes the buffered changes to the state. */
   save(): void {
     this.#records.save()
   }
 }
 
-/** @throws FAILED_PRECONDITION */
+/** Returns the FAILED_PRECONDITION error for a lock session that has expired or was closed. */
 export function sessionOver(): DpsError {
   return new DpsError(
     'FAILED_PRECONDITION',

@@ -1,4 +1,4 @@
-/** The commands that begin, renew and end the sessions of locks. Pure. */
+/** Commands that open, renew and close lock sessions. Pure. */
 
 import { DpsError } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'

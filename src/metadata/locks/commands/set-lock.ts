@@ -1,4 +1,4 @@
-/** `setLock` and `reviewLocks`: lock and unlock ranges of files. Pure. */
+/** The `setLock` and `reviewLocks` commands, which lock and unlock byte ranges of files. Pure. */
 
 import { DpsError } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'
@@ -8,7 +8,7 @@ import { conflictOf, isSameOwner, locked, unlocked } from '../rules.js'
 import { LocksDraft, sessionOver } from './draft.js'
 
 const OWNER_CHARS_MAX = 128
-/** Limits the size of one record. */
+/** Maximum number of locks on one file. This bounds the size of the record that holds them. */
 const LOCKS_MAX = 4096
 
 export const setLock = defineCommand({
@@ -32,7 +32,7 @@ function apply(draft: LocksDraft, command: SetLock): SetLockResult {
   }
   if (draft.session(lock.session) === undefined) throw sessionOver()
   const { held, waiting } = draft.locks(file)
-  // The session itself may have been found to be expired.
+  // Reading the locks may have closed this session, if it had expired.
   if (draft.session(lock.session) === undefined) throw sessionOver()
   const id = draft.index
   if (action === 'cancel' || action === 'unlock') {
@@ -61,7 +61,11 @@ function apply(draft: LocksDraft, command: SetLock): SetLockResult {
   return { state: 'waiting', id, conflict }
 }
 
-/** Unlocking the middle of a range also adds a lock. @throws RESOURCE_EXHAUSTED */
+/**
+ * Returns `held` after checking that it has not grown beyond `LOCKS_MAX`. Unlocking needs this
+ * check too, because unlocking the middle of a range splits one lock into two.
+ * @throws RESOURCE_EXHAUSTED if there are too many locks
+ */
 function withinLimit<T>(held: readonly T[], before: readonly T[]): readonly T[] {
   if (held.length > Math.max(LOCKS_MAX, before.length)) throw tooManyLocks()
   return held

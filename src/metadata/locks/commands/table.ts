@@ -1,4 +1,4 @@
-/** The commands that lock files. */
+/** The table of file lock commands. */
 import { endLockSessions, openLockSession, renewLockSession } from './sessions.js'
 import { reviewLocks, setLock } from './set-lock.js'
 

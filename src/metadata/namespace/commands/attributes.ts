@@ -1,4 +1,4 @@
-/** `setAttributes` combines chmod, chown and utimes. Pure. */
+/** The `setAttributes` command, which combines chmod, chown and utimes. Pure. */
 
 import { assert } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'
@@ -28,7 +28,8 @@ function applySetAttributes(draft: NamespaceDraft, command: SetAttributes): Entr
   checkAttached(draft, place.directoryId)
   if (place.names.length === 0) {
     const self: NamespaceEntry = { kind: 'directory', directoryId: place.directoryId }
-    // The root has version 0 until its first change. For every other place, 0 means that there is no entry.
+    // The root has version 0 until it first changes. Everywhere else, version 0 means that the
+    // entry does not exist.
     if (place.directoryId !== ROOT_DIRECTORY || expected !== 0) {
       checkExpected(draft, place, self, expected)
     }

@@ -1,4 +1,7 @@
-/** `bringBack` gives paths the contents that they had in a block. No bytes are copied. Pure. */
+/**
+ * The `bringBack` command, which restores paths to the content they had in a history block. No file
+ * data is copied. Pure.
+ */
 
 import { DpsError } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'
@@ -56,7 +59,8 @@ function bringBackItem(draft: NamespaceDraft, item: PutItem, by: string): EntryC
     if (!draft.hasContent(fileId)) {
       throw new DpsError('NOT_FOUND', `the cluster no longer keeps ${pathOf(draft, place)}`)
     }
-    // Adds the new reference before the old one is removed, because both may refer to the same content.
+    // Add the new reference before removing the old one, because both may refer to the same
+    // content.
     const file = draft.referCopy({ kind: 'file', fileId, sizeBytes, policy, ...common })
     draft.setEntry(directoryId, name, {
       ...file,

@@ -1,14 +1,20 @@
-/** Tells which entries a command has changed, by their paths. Pure. */
+/** Derives change feed events from the entries that a command has modified. Pure. */
 
 import type { Change } from '../../machine/index.js'
 import type { DirectoryId } from '../types.js'
 import { isAttached, pathOf } from '../walk.js'
 import type { NamespaceDraft } from './draft.js'
 
+/**
+ * Returns the change feed events for a command: the paths that it added, changed, moved or removed.
+ */
 export function changesOf(draft: NamespaceDraft): Change[] {
   const { version, move } = draft
   const paths = new Map<DirectoryId, string | undefined>()
-  /** Undefined below a removed folder, whose removal was a change of its own. */
+  /**
+   * Returns an entry's path, or undefined inside a removed folder. The folder's removal was already
+   * reported as a separate change.
+   */
   const path = (directoryId: DirectoryId, name?: string): string | undefined => {
     if (!paths.has(directoryId)) {
       const place = { directoryId, names: [] }
@@ -21,7 +27,7 @@ export function changesOf(draft: NamespaceDraft): Change[] {
   const changes: Change[] = []
   if (move !== undefined) {
     const from = path(move.from.directoryId, move.from.name)!
-    // Settling a conflict removes the other copies with the same command.
+    // When a conflict is resolved, the same command also removes the other copies.
     for (const { directoryId, name, kind } of draft.changedEntries()) {
       const at = path(directoryId, name)!
       if (kind === 'removed' && at !== from) changes.push({ kind, path: at, version })

@@ -1,4 +1,7 @@
-/** `copy` gives files another name. Their content isn't copied. Pure. */
+/**
+ * The `copy` command, which creates new entries that share the content of existing ones. No file
+ * data is copied. Pure.
+ */
 
 import { DpsError } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'
@@ -30,7 +33,7 @@ export const copy = namespaceCommand({
   audit: null,
   apply: (draft, { items, by }) => {
     checkAuthor(by)
-    // The entries of a copied folder belong to the change that created the copy.
+    // For `undo`, the entries of a copied folder belong to the change that created the folder.
     const id = items[0]?.to.directoryId ?? ROOT_DIRECTORY
     const folder = id === ROOT_DIRECTORY ? undefined : draft.directory(id)
     draft.author = { by: by ?? '', change: folder?.version ?? draft.version }
@@ -38,7 +41,10 @@ export const copy = namespaceCommand({
   },
 })
 
-/** Returns the draft as a tree in which the caller needs only the right to read. */
+/**
+ * Returns a view of the draft for resolving the copy's source, where the caller needs only read
+ * permission.
+ */
 function sourceTreeOf(draft: NamespaceDraft): NamespaceTree {
   const { scope } = draft
   return {
@@ -84,7 +90,7 @@ function copyItem(
     return { version, directoryId, replaced }
   }
   if (target.entry?.kind === 'directory') throw isDirectory(draft, to)
-  // Adds the new reference before the old one is removed, because both may refer to the same content.
+  // Add the new reference before removing the old one, because both may refer to the same content.
   const shared = entry.kind === 'file' ? draft.referCopy(entry) : entry
   const copied = withIdentity(shared, draft.identityFor(entry.kind, target.entry))
   const origin = copied.kind === 'file' && by !== undefined ? { origin: originOf(draft, by) } : {}

@@ -18,7 +18,10 @@ interface NamespaceCommand<T extends string, C, R>
   ): NoInfer<R>
 }
 
-/** Defines a command that works on a `NamespaceDraft`. It is written to the state unless `apply` throws. */
+/**
+ * Defines a command that operates on a `NamespaceDraft`. The draft is saved to the state unless
+ * `apply` throws or a quota is exceeded.
+ */
 export function namespaceCommand<const T extends string, C extends object, R = Nothing>(
   definition: NamespaceCommand<T, C, R>,
 ): CommandHandler<T, C, R> {

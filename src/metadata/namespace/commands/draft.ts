@@ -1,6 +1,26 @@
 /**
- * The namespace as one command sees it: the state, with the changes of the command on top. Pure. A command
- * that fails discards its draft.
+ * `NamespaceDraft` is the namespace as one command sees it: the replicated state with the command's
+ * own uncommitted changes on top. Pure.
+ *
+ * Changes are buffered in memory until `save`, and a command that fails simply discards its draft,
+ * so commands are atomic. A command with several items wraps each item in `step`, which rolls back
+ * only that item if it fails.
+ *
+ * All changes to entries, directories and past versions go through this class, so that the
+ * following is enforced in one place instead of in every command:
+ *
+ * - Derived data stays consistent: entry counts, totals, folder usage, tree versions, and the
+ *   indexes of expiry times, moved entries, public files and past versions.
+ * - A caller who is restricted to some folders is checked for every entry and past version that the
+ *   command touches.
+ * - Quotas are checked after each step, and once more at the end of the command (see `define.ts`).
+ *
+ * References to file content are not automatic. A command that replaces or removes an entry must
+ * release the old entry or turn it into a past version (see `past.ts`).
+ *
+ * The work of one command is bounded by counting lookups and extent changes, because a timer would
+ * give different results on different replicas. The counts are therefore part of a command's
+ * behavior: adding a lookup can change where a large command stops.
  */
 
 import { assert, DpsError, UPLOADS_FOLDER } from '../../../base/index.js'
@@ -97,46 +117,71 @@ import { PublicAccessDraft } from './public-access-draft.js'
 import { QuotaDraft } from './quota-draft.js'
 import { UsageDraft } from './usage-draft.js'
 
+/**
+ * A command's view of the namespace, including its own changes. Call `save` to write the changes to
+ * the state.
+ */
 export class NamespaceDraft implements NamespaceTree {
   readonly nowNs: bigint
-  /** The version of all entries that this command changes: its log index, which no entry had before. */
+  /**
+   * The version assigned to every entry that this command changes. It is the command's log index,
+   * so no entry has had it before.
+   */
   readonly version: number
-  /** The leader's time. */
+  /** The leader's time when it accepted the command, in milliseconds since the epoch. */
   readonly nowMs: number
-  /** The time that has certainly come. Locks of objects end by it. */
+  /**
+   * The latest time that has definitely passed, ignoring suspicious clock jumps. Object locks
+   * expire according to this time.
+   */
   readonly confirmedMs: number
-  /** True if the true time may be later than `nowMs`. */
+  /** True if `nowMs` is only an estimate, in which case the real time may be later. */
   readonly isTimeEstimated: boolean
-  /** Set if the caller may use only some folders. The draft checks each place, entry and past version that a command uses. */
+  /**
+   * The caller's folder restrictions, or undefined if there are none. The draft checks every place,
+   * entry and past version that the command uses against them.
+   */
   readonly scope: FolderScope | undefined
-  /** Also true without a caller. Only admins may take something out of the sealed states. */
+  /**
+   * True if the caller is an admin, or if the command has no caller. Only admins may delete data
+   * that sealed states still contain.
+   */
   readonly isAdmin: boolean
-  /** A device may be stolen, so it leaves no rule behind that would endanger files after its removal. */
+  /**
+   * True if the caller is a device. Because a device can be stolen, it may not set rules that would
+   * endanger files after it has been revoked.
+   */
   readonly isDevice: boolean
-  /** The caller as versions name it. */
+  /** The caller's display name, as recorded in file versions. */
   readonly actor: string | undefined
   readonly #records: RecordDraft
   readonly ledger: LedgerDraft
-  /** The policies of folders. */
+  /** The storage policies of folders, including this command's changes. */
   readonly policies: FolderPolicyDraft
   readonly usage: UsageDraft
   readonly quotas: QuotaDraft
   readonly publicAccess: PublicAccessDraft
   /**
-   * A second index of some slots. Commands look up the same directory several times, and building its key is
-   * slower.
+   * Cache of directory slots by id. Commands look up the same directory repeatedly, and a lookup by
+   * id is faster than building the state key each time.
    */
   readonly #directories = new Map<DirectoryId, Slot<DirectoryRecord>>()
   #lastEntry: { directory: DirectoryId; name: string; slot: Slot<NamespaceEntry> } | undefined
   /** The entries that this command has set or removed. */
   readonly #written = new Map<Slot<NamespaceEntry>, EntryName>()
-  /** Counts the calls, and not the reads of the state, so it is the same on every member. */
+  /**
+   * Number of lookups so far. It counts calls instead of actual state reads, so that it is the same
+   * on every member.
+   */
   #lookups = 0
-  /** Set by commands that can be undone: who makes the change, and its number. */
+  /** The author and number of the change. Set by commands that can be undone. */
   author: { readonly by: string; readonly change: number } | undefined
-  /** Set by a command that moves an entry. */
+  /** The source and destination of a move. Set by commands that move an entry. */
   move: { readonly from: EntryName; readonly to: EntryName } | undefined
-  /** Set by commands that bring back what was there. A bucket with the name of a folder must not prevent that. */
+  /**
+   * Set by commands that restore earlier entries. A folder may then be restored even if a bucket
+   * with the same name exists.
+   */
   isRestoring = false
 
   constructor(context: ApplyContext) {
@@ -166,8 +211,8 @@ export class NamespaceDraft implements NamespaceTree {
     this.nowMs = timeMs
     this.confirmedMs = context.confirmedMs ?? timeMs
     this.isTimeEstimated = context.isTimeEstimated ?? false
-    // Cut to 64 bits, as the codec does, so that an absurd clock gives the same value before and after
-    // writing.
+    // Truncate to 64 bits like the codec does, so that even an absurd clock yields the same value
+    // before and after encoding.
     this.nowNs = BigInt.asIntN(64, BigInt(Math.trunc(timeMs)) * 1_000_000n)
   }
 
@@ -177,20 +222,27 @@ export class NamespaceDraft implements NamespaceTree {
     return totals[counter]
   }
 
-  /** The identity of a new file or symlink: that of the entry that it replaces, if that is of the same kind. */
+  /**
+   * Returns the identity for a new file or symlink. It inherits the identity of the entry it
+   * replaces if that is of the same kind, and otherwise gets a new id.
+   */
   identityFor(kind: 'file' | 'symlink', replaced?: NamespaceEntry): EntryIdentity {
     if (replaced?.kind !== kind) return { id: this.#next('nextId') }
     const { id, hasMoved } = replaced
     return hasMoved ? { id, hasMoved } : { id }
   }
 
-  /** Whether an entry has this id, also in a removed folder. @param seenAt any position that it has had */
+  /**
+   * Checks whether an entry with this id exists, even inside a removed folder.
+   * @param seenAt any location that the entry has had
+   */
   isInUse(id: NamespaceId, { directoryId, name }: EntryName): boolean {
     const entry = this.entry(directoryId, name)
     if (entry !== undefined && idOf(entry) === id) return true
     return this.record(positionKey(id), POSITIONS) !== undefined
   }
 
+  /** Returns the namespace-wide counters, including this command's changes. */
   totals(): NamespaceTotals {
     return this.#totals().now as NamespaceTotals
   }
@@ -209,12 +261,20 @@ export class NamespaceDraft implements NamespaceTree {
     this.#set(slot, totals)
   }
 
+  /**
+   * Returns a directory's record, or undefined if it does not exist. Counts towards the command's
+   * lookup limit.
+   */
   directory(id: DirectoryId): DirectoryRecord | undefined {
     const record = this.#directory(id).now
     this.#lookups += 1 + Math.floor((record?.name.length ?? 0) / NAME_CHARS_PER_LOOKUP)
     return record
   }
 
+  /**
+   * Stores a directory's record and updates the folder usage. An implicit directory becomes
+   * explicit if its version changes.
+   */
   setDirectory(id: DirectoryId, record: DirectoryRecord): void {
     const slot = this.#directory(id)
     const before = slot.now
@@ -227,7 +287,9 @@ export class NamespaceDraft implements NamespaceTree {
     this.usage.attributesChanged(id, before, record)
   }
 
-  /** Creates the record of a directory. The caller adds the entry that refers to it. */
+  /**
+   * Creates a directory record and returns its id. The caller must add the entry that refers to it.
+   */
   addDirectory(
     record: Omit<DirectoryRecord, 'version' | 'treeVersion' | 'ctimeNs' | 'entries'>,
   ): DirectoryId {
@@ -238,20 +300,23 @@ export class NamespaceDraft implements NamespaceTree {
     return id
   }
 
-  /** Removes the record of a directory, which must be empty. */
+  /** Deletes the record of an empty directory, along with its storage policy and undo window. */
   dropDirectory(id: DirectoryId): void {
     assert(this.directory(id)?.entries === 0, `directory ${id} goes with entries in it`)
     this.usage.attributesChanged(id, this.directory(id), undefined)
     this.usage.move(id, { countedAs: 'nothing' })
     this.#set(this.#directory(id), undefined)
-    // All policies of folders are in one record, which is built anew.
+    // All folder policies share one record, which has to be rebuilt.
     if (this.policies.hasOwn(id)) this.#lookups += FOLDER_POLICIES_MAX
     this.policies.release(id)
     this.setFolderWindow(id, undefined)
     this.#count({ directories: -1 })
   }
 
-  /** Removes the directory and everything below it from the namespace. Its entries are pruned later. */
+  /**
+   * Detaches a directory and everything below it from the namespace, and queues its entries for
+   * pruning.
+   */
   detach(id: DirectoryId): void {
     const record = this.directory(id)
     assert(record !== undefined, `directory ${id} is detached and does not exist`)
@@ -260,7 +325,10 @@ export class NamespaceDraft implements NamespaceTree {
     this.#records.flag(trashKey(id), true)
   }
 
-  /** Removes the directory from the namespace. It keeps its entries, because it becomes a past version. */
+  /**
+   * Detaches a directory that is becoming a past version. Unlike with `detach`, its entries are
+   * kept.
+   */
   setAside(id: DirectoryId): void {
     const record = this.directory(id)
     assert(record !== undefined, `directory ${id} is removed and does not exist`)
@@ -268,18 +336,25 @@ export class NamespaceDraft implements NamespaceTree {
     this.setDirectory(id, { ...record, parentId: DETACHED })
   }
 
-  /** Brings back a directory that was set aside. The caller adds the entry that refers to it. */
+  /**
+   * Reattaches a directory that was detached with `setAside`. The caller must add the entry that
+   * refers to it.
+   */
   reattach(id: DirectoryId, where: Pick<DirectoryRecord, 'parentId' | 'name'>): void {
     const record = this.directory(id)
     assert(record !== undefined, `directory ${id} is restored and does not exist`)
     this.setDirectory(id, { ...record, ...where })
   }
 
+  /**
+   * Checks whether this directory itself is detached from the namespace. Its ancestors are not
+   * checked.
+   */
   isDetached(id: DirectoryId): boolean {
     return this.directory(id)?.parentId === DETACHED
   }
 
-  /** Removes the record of a detached directory after its last entry was pruned. */
+  /** Deletes the record of a detached directory once its last entry has been pruned. */
   dropDetached(id: DirectoryId): void {
     this.dropDirectory(id)
     this.#records.flag(trashKey(id), false)
@@ -295,14 +370,18 @@ export class NamespaceDraft implements NamespaceTree {
     return slot
   }
 
+  /**
+   * Returns the entry with this name in a directory, if any. Counts towards the command's lookup
+   * limit.
+   */
   entry(directory: DirectoryId, name: string): NamespaceEntry | undefined {
     this.#lookups++
     return this.#entry(directory, name).now
   }
 
   /**
-   * Sets or removes an entry and updates the entry count of its directory. The caller must release the
-   * content or directory to which the previous entry referred.
+   * Sets or removes an entry, and updates its directory's entry count and timestamps. The caller
+   * must release the content or directory that the previous entry referred to.
    */
   setEntry(directory: DirectoryId, name: string, entry: NamespaceEntry | undefined): void {
     const slot = this.#entry(directory, name)
@@ -343,7 +422,10 @@ export class NamespaceDraft implements NamespaceTree {
     }
   }
 
-  /** Protects the read-only folders below an entry, and the one that contains it. */
+  /**
+   * Rejects a change to an entry if it would modify a read-only folder below the entry, or a
+   * read-only parent folder.
+   */
   #checkReadOnlyFolders(
     scope: FolderScope,
     at: EntryName,
@@ -354,21 +436,25 @@ export class NamespaceDraft implements NamespaceTree {
       entry?.kind === 'directory' ? this.directory(entry.directoryId) : undefined,
     )
     if (old?.entries || next?.entries) scope.checkTree({ ...at, names: [at.name] })
-    // The caller may create a missing folder of their own. Implicit folders go with their last key of S3.
+    // Callers may create one of their own folders if it is missing. Implicit folders are removed
+    // along with their last S3 key.
     const isUnused = old?.isImplicit && old.entries === 0
     const isRemoval = (old !== undefined || after === undefined) && !isUnused
     const isNewFile = before === undefined && next === undefined
     if (isRemoval || isNewFile) scope.checkParent(at)
   }
 
-  /** A new folder with the name of a bucket would not have its objects, and S3 clients would never see the folder. */
+  /**
+   * Rejects a new top-level folder that has the same name as a bucket. The folder would not contain
+   * the bucket's objects, and S3 clients would never see it.
+   */
   #checkNoBucket(directory: DirectoryId, name: string): void {
     if (directory !== ROOT_DIRECTORY || this.isRestoring) return
     if (this.entry(directory, s3BucketName(name)))
       throw bucketIsNoFolder('FAILED_PRECONDITION', name)
   }
 
-  /** Changes an entry without changing its directory's times. */
+  /** Updates an existing entry without changing its directory's timestamps. */
   changeEntry(directory: DirectoryId, name: string, entry: NamespaceEntry): void {
     this.scope?.checkEntry({ directoryId: directory, name })
     if (entry.kind === 'directory') this.scope?.checkTree({ directoryId: directory, names: [name] })
@@ -380,13 +466,16 @@ export class NamespaceDraft implements NamespaceTree {
     this.#written.set(slot, { directoryId: directory, name })
   }
 
-  /** Gives a file a policy of its own, or with `default` that of its folder. */
+  /** Sets a file's own storage policy. With `default`, the file inherits its folder's policy. */
   setFilePolicy(directory: DirectoryId, name: string, file: FileEntry, policy: string): void {
     const changed = this.policies.changed(file, policy, false)
     this.changeEntry(directory, name, this.policies.placed(directory, changed))
   }
 
-  /** Gives a file the policy of its folder, unless it has its own. Readers of the feed are not notified. */
+  /**
+   * Applies the folder's storage policy to a file, unless the file has its own. Does not produce a
+   * change feed event.
+   */
   inheritPolicy(directory: DirectoryId, name: string, file: FileEntry): void {
     const inheriting = this.policies.placed(directory, file)
     if (inheriting === file) return
@@ -394,7 +483,7 @@ export class NamespaceDraft implements NamespaceTree {
     this.#set(this.#entry(directory, name), inheriting)
   }
 
-  /** The file keeps its version, and readers of the feed are not notified. */
+  /** Stores a file's SHA-1 without changing its version or producing a change feed event. */
   setSha1(directory: DirectoryId, name: string, file: FileEntry, sha1: Uint8Array): void {
     this.#set(this.#entry(directory, name), { ...file, sha1 })
   }
@@ -416,6 +505,7 @@ export class NamespaceDraft implements NamespaceTree {
     this.setRecord(positionKey(entry.id), at, POSITIONS)
   }
 
+  /** Yields the entries that this command has added, changed or removed. */
   *changedEntries(): Generator<EntryName & { kind: 'added' | 'changed' | 'removed' }> {
     for (const [{ wasThere, now, changed }, entry] of this.#written) {
       if (!changed || (now === undefined && !wasThere)) continue
@@ -424,10 +514,13 @@ export class NamespaceDraft implements NamespaceTree {
     }
   }
 
-  /** Directories whose attributes were set. A new directory is only among the changed entries. */
+  /**
+   * Yields the existing directories whose attributes this command has set. New directories are
+   * reported by `changedEntries` instead.
+   */
   *changedDirectories(): Generator<DirectoryId> {
     for (const [id, { wasThere, now }] of this.#directories) {
-      // Adding and removing entries also changes the record, but not its version.
+      // Adding or removing entries also changes the record, but not its version.
       if (now?.version === this.version && (wasThere || id === ROOT_DIRECTORY)) yield id
     }
   }
@@ -445,33 +538,50 @@ export class NamespaceDraft implements NamespaceTree {
     return slot
   }
 
-  /** Adds a reference to the content. @throws the errors of {@link refer}; RESOURCE_EXHAUSTED */
+  /**
+   * Adds a reference to a file's content, so that the cluster keeps it.
+   * @throws RESOURCE_EXHAUSTED if the total size would overflow, and the errors of {@link refer}
+   */
   keep(fileId: FileId, reference: NewReference): void {
     if (!this.hasContent(fileId)) this.#countContent(reference.sizeBytes, 1)
     refer(this.ledger, fileId, reference)
   }
 
-  /** False for a content that is only a segment of other files. */
+  /**
+   * Checks whether the cluster stores this content as a file in its own right. Returns false if it
+   * exists only as a segment of other files.
+   */
   hasContent(fileId: FileId): boolean {
     return isNamed(this.ledger.content(fileId))
   }
 
-  /** Adds the reference of another entry with the same content. @returns the entry */
+  /**
+   * Adds a reference to a file's content on behalf of a copy of its entry.
+   * @returns the given entry
+   */
   referCopy(file: FileEntry): FileEntry {
     referCopy(this.ledger, file.fileId, file.policy)
     return file
   }
 
-  /** True when a command that can end early must do so. Large files have many extents, and deep folders need many lookups. */
+  /**
+   * True if the command has used up its work budget, so that a command that can stop early must do
+   * so now. The budget covers extent changes (for large files) and lookups (for deep folders).
+   */
   get isSpent(): boolean {
     return this.ledger.extentChanges >= COMMAND_EXTENTS_MAX || !this.hasLookupsLeft
   }
 
+  /** True while the command is below its lookup limit, `COMMAND_LOOKUPS_MAX`. */
   get hasLookupsLeft(): boolean {
     return this.#lookups + this.usage.lookups < COMMAND_LOOKUPS_MAX
   }
 
-  /** Call it before each item of a command, and each folder that it creates. @throws RESOURCE_EXHAUSTED */
+  /**
+   * Enforces the command's lookup limit. Call it before processing each item and before creating
+   * each folder.
+   * @throws RESOURCE_EXHAUSTED if the limit has been reached
+   */
   checkLookupsLeft(): void {
     if (this.hasLookupsLeft) return
     throw new DpsError('RESOURCE_EXHAUSTED', 'too many changes at once in such deep folders', {
@@ -479,20 +589,23 @@ export class NamespaceDraft implements NamespaceTree {
     })
   }
 
-  /** Removes the reference of a deleted entry or pin. */
+  /** Releases the content reference held by a deleted entry or pin. */
   unrefer({ fileId, policy }: Pick<FileEntry, 'fileId' | 'policy'>): void {
     const { sizeBytes = 0 } = this.ledger.content(fileId) ?? {}
     unrefer(this.ledger, fileId, policy)
     if (!this.hasContent(fileId)) this.#countContent(sizeBytes, -1)
   }
 
-  /** A past version keeps the reference of an entry. @returns the entry */
+  /**
+   * Transfers an entry's content reference to a past version.
+   * @returns the given entry
+   */
   referAsPast(file: FileEntry): FileEntry {
     changeReference(this.ledger, file.fileId, file.policy, pastPolicy(file.policy))
     return file
   }
 
-  /** An entry takes over the reference of a past version. */
+  /** Transfers a past version's content reference back to a current entry. */
   referAgain({ fileId, policy }: FileEntry): void {
     changeReference(this.ledger, fileId, pastPolicy(policy), policy)
   }
@@ -504,12 +617,17 @@ export class NamespaceDraft implements NamespaceTree {
     this.#count({ contents: by, sizeBytes: by * sizeBytes })
   }
 
+  /**
+   * Returns the past version with this number, or undefined if it does not exist.
+   * @throws PERMISSION_DENIED if the version is outside the caller's writable folders
+   */
   pastVersion(number: number): PastVersion | undefined {
     const version = this.#slot(pastVersionKey(number), PAST_VERSIONS).now
     if (version !== undefined) this.scope?.checkPast(version)
     return version
   }
 
+  /** Stores a past version under the next free number, and updates the usage and indexes. */
   addPastVersion(version: PastVersion): void {
     const number = this.#next('nextNumber')
     this.#set(this.#records.newSlot(pastVersionKey(number), PAST_VERSIONS), version)
@@ -519,19 +637,26 @@ export class NamespaceDraft implements NamespaceTree {
     this.#records.flag(pastNameKey(version.directoryId, version.name, number), true)
   }
 
-  /** Takes a past version out of all listings. It keeps its content until it is dropped. */
+  /**
+   * Hides a past version from all listings, so that only the history uses it. It keeps its content
+   * until it is dropped.
+   */
   keepForHistory(number: number, version: PastVersion): void {
     this.changePastVersion(number, { ...version, isHistoryOnly: true })
     this.#records.flag(pastNameKey(version.directoryId, version.name, number), false)
   }
 
+  /** Replaces the record of a past version and updates the usage. The indexes are not updated. */
   changePastVersion(number: number, version: PastVersion): void {
     const slot = this.#slot(pastVersionKey(number), PAST_VERSIONS)
     this.usage.pastChanged(slot.now, version)
     this.#set(slot, version)
   }
 
-  /** Removes the record. The caller must use or release the content or directory of the entry. */
+  /**
+   * Removes a past version's record and returns it. The caller must reuse or release the entry's
+   * content or directory.
+   */
   takePastVersion(number: number): PastVersion | undefined {
     const slot = this.#slot(pastVersionKey(number), PAST_VERSIONS)
     const version = slot.now
@@ -548,16 +673,21 @@ export class NamespaceDraft implements NamespaceTree {
       this.#records.flag(pastIdKey(heirId ?? entry.id, number), isThere)
   }
 
+  /** The undo windows of the cluster and its folders, including this command's changes. */
   get windows(): UndoWindows {
     const clusterMs = this.#slot(UNDO_WINDOW_KEY, UNDO_WINDOW, UNDO_WINDOW_MS).now!
     return new UndoWindows(this, { clusterMs, folders: this.#folderNumbers(FOLDER_WINDOWS_KEY) })
   }
 
+  /** Sets the cluster-wide undo window, in milliseconds. */
   setUndoWindow(windowMs: number): void {
     this.#set(this.#slot(UNDO_WINDOW_KEY, UNDO_WINDOW), windowMs)
   }
 
-  /** With undefined, the folder has the window of the folder above it. @throws RESOURCE_EXHAUSTED */
+  /**
+   * Sets a folder's own undo window. With undefined, the folder inherits its parent's window.
+   * @throws RESOURCE_EXHAUSTED if too many folders have their own window
+   */
   setFolderWindow(id: DirectoryId, windowMs: number | undefined): void {
     const folders = this.#folderNumbers(FOLDER_WINDOWS_KEY)
     if (windowMs !== undefined && !folders.has(id) && folders.size >= FOLDER_WINDOWS_MAX) {
@@ -569,8 +699,9 @@ export class NamespaceDraft implements NamespaceTree {
   }
 
   /**
-   * Call it when an entry comes into a folder from another window, or from a past version. The window 0 destroys files at
-   * once, and this must not let a writer take a file of another folder out of the states that were sealed before.
+   * Records that an entry has entered a folder, either from a folder with a different undo window
+   * or by being restored. A window of 0 deletes files immediately, and a writer must not be able to
+   * exploit this to remove another folder's file from earlier sealed states.
    */
   noteMoveInto(id: DirectoryId): void {
     const { windows } = this
@@ -578,7 +709,10 @@ export class NamespaceDraft implements NamespaceTree {
     this.#setFolderNumber(MOVED_IN_KEY, windows.sourceOf(id), this.version)
   }
 
-  /** The log index of the last {@link noteMoveInto} where the window of this folder applies. 0: there was none. */
+  /**
+   * Returns the log index of the last {@link noteMoveInto} in any folder that uses this folder's
+   * undo window, or 0 if there was none.
+   */
   movedInAt(source: DirectoryId): number {
     return this.#folderNumbers(MOVED_IN_KEY).get(source) ?? 0
   }
@@ -596,12 +730,18 @@ export class NamespaceDraft implements NamespaceTree {
     this.setRecord(key, numbers.size === 0 ? undefined : numbers, FOLDER_NUMBERS)
   }
 
-  /** Whether a kept state, or one that is being signed, contains an entry that existed in this span. */
+  /**
+   * Checks whether an entry that existed during `span` is part of a retained sealed state, or of
+   * one that is being signed.
+   */
   isSealed(span: Span): boolean {
     return isRetained(sealedStates(this.ledger.view), span)
   }
 
-  /** Whether a sealed state that nobody can delete yet contains an entry that existed in this span. */
+  /**
+   * Checks whether an entry that existed during `span` is part of a sealed state that is still
+   * locked against deletion.
+   */
   isLocked(span: Span): boolean {
     const retention = this.retention
     if (retention.lockMs === 0) return false
@@ -609,15 +749,20 @@ export class NamespaceDraft implements NamespaceTree {
     return isRetained(lockedBlocks(blocks, retention), span)
   }
 
+  /** The retention settings of the sealed history. */
   get retention(): Retention {
     return this.#slot(RETENTION_KEY, RETENTION, DEFAULT_RETENTION).now!
   }
 
+  /** Returns a write transaction's record, or undefined if it is closed. */
   transaction(id: number): TransactionRecord | undefined {
     return this.#transaction(id).now
   }
 
-  /** @throws FAILED_PRECONDITION if it is closed */
+  /**
+   * Returns the record of a write transaction that must still be open.
+   * @throws FAILED_PRECONDITION if it is closed
+   */
   openTransaction(id: number): TransactionRecord {
     const transaction = this.transaction(id)
     if (transaction !== undefined) return transaction
@@ -626,7 +771,11 @@ export class NamespaceDraft implements NamespaceTree {
     })
   }
 
-  /** The transaction no longer keeps these segments. @param only @default all */
+  /**
+   * Releases segments that a write transaction is keeping alive.
+   * @param only the segments to release
+   * @default all
+   */
   releaseSegments(id: number, only?: readonly { fileId: FileId }[]): void {
     const transaction = this.transaction(id)
     if (transaction?.held === undefined) return
@@ -640,6 +789,10 @@ export class NamespaceDraft implements NamespaceTree {
     this.setTransaction(id, segments.length === 0 ? rest : { ...rest, held: { ...held, segments } })
   }
 
+  /**
+   * Stores a write transaction's record. Passing undefined closes the transaction and releases its
+   * segments.
+   */
   setTransaction(id: number, record: TransactionRecord | undefined): void {
     if (record === undefined) this.releaseSegments(id)
     this.#set(this.#transaction(id), record)
@@ -649,24 +802,28 @@ export class NamespaceDraft implements NamespaceTree {
     return this.#slot(transactionKey(id), TRANSACTIONS)
   }
 
+  /** Reads a record for which this class has no dedicated method. */
   record<T>(key: KeyText, codec: RecordCodec<T>): T | undefined {
     return this.#slot(key, codec).now
   }
 
-  /** Sets or removes a record that has no method of its own here. */
+  /** Sets or removes a record for which this class has no dedicated method. */
   setRecord<T>(key: KeyText, record: T | undefined, codec: RecordCodec<T>): void {
     this.#set(this.#slot(key, codec), record)
   }
 
-  /** Notes what the command has added or moved, so that it can be undone. */
+  /**
+   * Writes a change note that lists the entries this command has added or moved, so that the
+   * command can be undone.
+   */
   note(): void {
     const { author, move } = this
     if (author === undefined) return
     const { windows } = this
     const all = move === undefined ? [...this.#added()] : [this.#noted(move.to)]
-    // The parts of an upload are no change of a person. Without one of them, the file would have a gap.
+    // Upload parts are not user changes. Undoing one would leave a gap in the file.
     const changed = all.filter((entry) => !this.#isOfUpload(entry))
-    // Without a trash, undoing an addition would destroy it.
+    // In a folder without a trash, undoing an addition would delete the entry permanently.
     const added = changed.filter(({ directoryId }) => windows.windowMs(directoryId) > 0)
     if (added.length < changed.length) this.noteIrreversible(author.by)
     if (added.length === 0) return
@@ -676,14 +833,20 @@ export class NamespaceDraft implements NamespaceTree {
     new NotesDraft(this.#records).add(movedFrom ? { ...note, movedFrom } : note, keptSinceMs)
   }
 
-  /** Notes that a change of this node can't be undone, so that `undo` doesn't take an older one for the last. */
+  /**
+   * Records that a change by the author `by` cannot be undone, so that `undo` doesn't mistake an
+   * older change for the most recent one.
+   */
   noteIrreversible(by: string | undefined, index = this.version): void {
     if (!by) return
     const slot = this.#slot(irreversibleKey(by), LOG_INDEX, 0)
     if (slot.now! < index) this.#set(slot, index)
   }
 
-  /** Whether it is the folder of all uploads, that of one, or a part. */
+  /**
+   * Checks whether an entry is the uploads folder, the folder of a single upload, or an upload
+   * part.
+   */
   #isOfUpload({ directoryId, name }: EntryName, levels = 2): boolean {
     if (directoryId === ROOT_DIRECTORY) return name === UPLOADS_FOLDER
     const above = levels > 0 ? this.directory(directoryId) : undefined
@@ -712,7 +875,10 @@ export class NamespaceDraft implements NamespaceTree {
     this.#records.save()
   }
 
-  /** Writes each directory above the changes once, however many entries the command has changed. */
+  /**
+   * Updates `treeVersion` on all ancestors of the changed entries. Each directory is written once,
+   * no matter how many entries have changed.
+   */
   #raiseTreeVersions(): void {
     const changed = new Set(this.changedDirectories())
     for (const [{ now, changed: isChanged }, { directoryId }] of this.#written) {
@@ -729,7 +895,10 @@ export class NamespaceDraft implements NamespaceTree {
     }
   }
 
-  /** Runs one of several steps. If it throws or exceeds a quota, its changes are undone. */
+  /**
+   * Runs one step of a multi-item command. If the step throws or exceeds a quota, its changes are
+   * rolled back.
+   */
   step<T>(work: () => T): T {
     return this.#records.step(() => {
       this.checkLookupsLeft()

@@ -1,4 +1,7 @@
-/** `setExpiry` sets when an entry expires, and `expire` removes entries that have expired. Pure. */
+/**
+ * The `setExpiry` command, which sets an entry's expiry time, and the `expire` command, which
+ * removes expired entries. Pure.
+ */
 
 import { DpsError } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'
@@ -24,7 +27,11 @@ export const setExpiry = namespaceCommand({
   },
 })
 
-/** @throws PERMISSION_DENIED for a device. It may give an end only to the files that it puts, and to its uploads */
+/**
+ * Checks that the caller may set an expiry time on a folder or an existing file. A device may set
+ * one only on its uploads and on files as it puts them.
+ * @throws PERMISSION_DENIED if the caller is a device
+ */
 export function checkMayExpire(draft: NamespaceDraft): void {
   if (!draft.isDevice) return
   throw new DpsError('PERMISSION_DENIED', "a device can't let folders or stored files expire", {
@@ -32,7 +39,10 @@ export function checkMayExpire(draft: NamespaceDraft): void {
   })
 }
 
-/** @returns the time at which the entry expires; 0 if it never does */
+/**
+ * Makes an entry expire after `ttlMs` milliseconds. A TTL of 0 clears its expiry time.
+ * @returns the expiry time, or 0 if the entry never expires
+ */
 export function expireAfter(
   draft: NamespaceDraft,
   place: Place,
@@ -72,13 +82,14 @@ export const expire = namespaceCommand({
       if (entry?.expiresAtMs === undefined || entry.expiresAtMs > draft.nowMs) continue
       expired++
       const hasQuota = entry.kind === 'directory' && draft.quotas.isFixed(entry.directoryId)
-      // In a removed folder the entry stays, so that it comes back with the folder.
+      // An entry inside a removed folder is kept, so that it is restored along with the folder.
       if (!isAttached(draft, directoryId) || isLockedBucket(draft, entry) || hasQuota) {
         draft.changeEntry(directoryId, name, withoutExpiry(entry))
         continue
       }
       draft.setEntry(directoryId, name, undefined)
-      // An abandoned upload in parts doesn't go to the trash, where its sender couldn't find it.
+      // An abandoned multipart upload bypasses the trash, because its sender could not find it
+      // there.
       const isUpload = isUploadPath(pathOf(draft, { directoryId, names: [name] }))
       const by = isUpload ? undefined : EXPIRY_AUTHOR
       endEntry(draft, { directoryId, name, entry }, { by, isReplaced: false })

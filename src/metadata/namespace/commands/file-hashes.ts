@@ -1,4 +1,7 @@
-/** `setFileHashes`: a node has read files, and reports their SHA-1. Pure. */
+/**
+ * The `setFileHashes` command, which stores the SHA-1 hashes that a node has computed by reading
+ * files. Pure.
+ */
 import * as wire from '../../../wire/state/messages.js'
 import { isSameFile } from '../../contents/index.js'
 import { namespaceCommand } from './define.js'

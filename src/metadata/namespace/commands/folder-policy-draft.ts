@@ -1,4 +1,4 @@
-/** The policies of folders, as one command reads and changes them. Pure. */
+/** Buffers one command's changes to the storage policies of folders. Pure. */
 
 import { DpsError } from '../../../base/index.js'
 import type { EntryName, NamespaceEntry } from '../../../wire/state/types.js'
@@ -35,6 +35,10 @@ export interface FolderPolicyDraftInit {
   isAdmin: boolean
 }
 
+/**
+ * A command's view of folder storage policies. It applies policy inheritance, and ensures that only
+ * admins make paths public.
+ */
 export class FolderPolicyDraft {
   readonly #init: FolderPolicyDraftInit
 
@@ -50,15 +54,23 @@ export class FolderPolicyDraft {
     return this.#init.records.slot(FOLDER_POLICIES_KEY, FOLDER_POLICIES)
   }
 
+  /**
+   * Returns the policy in effect for a folder: its own, or that of the nearest ancestor that has
+   * one.
+   */
   nearest(id: DirectoryId): FolderPolicy {
     return nearestPolicy(this.#all, this.#init.tree, id)
   }
 
+  /** Checks whether a folder has its own policy instead of an inherited one. */
   hasOwn(id: DirectoryId): boolean {
     return this.#all.has(id)
   }
 
-  /** @throws NOT_FOUND */
+  /**
+   * Checks that a built-in or user-defined policy with this name exists.
+   * @throws NOT_FOUND if it does not
+   */
   check(name: string): void {
     if (builtInPolicy(name) !== undefined || this.#init.ledger.policy(name) !== undefined) return
     throw unknownPolicy(name)
@@ -69,10 +81,12 @@ export class FolderPolicyDraft {
   }
 
   /**
-   * A public path would outlive the credential that has asked for it.
+   * Checks that the caller may assign a policy. Only admins may make a path public, because the
+   * path would stay public after the caller's credential is revoked.
    *
-   * @param before the policies that the path has already
-   * @throws PERMISSION_DENIED if the policy makes the path public, and the caller is no admin
+   * @param before the policies that already apply to the path
+   * @throws PERMISSION_DENIED if the policy would make the path public and the caller is not an
+   *   admin
    */
   checkMayGive(policy: string, before: readonly string[] = []): void {
     if (this.#init.isAdmin || !this.#isPublic(policy)) return
@@ -83,8 +97,9 @@ export class FolderPolicyDraft {
   }
 
   /**
-   * Called for an entry that is put, moved, copied or restored. Only an admin brings a public policy along to a path
-   * that doesn't have one. For other callers, the entry and the folders below it inherit their policy again.
+   * Returns the entry to store when an entry is put, moved, copied or restored. Only an admin may
+   * carry a public policy over to a path that isn't public yet. For other callers, the entry and
+   * its subfolders revert to their inherited policy.
    */
   admitted(entry: NamespaceEntry, replaced: NamespaceEntry | undefined): NamespaceEntry {
     if (this.#init.isAdmin) return entry
@@ -99,17 +114,20 @@ export class FolderPolicyDraft {
     for (const [id, policy] of this.#all) {
       if (!this.#isPublic(policy) || !isWithin(tree, id, top)) continue
       this.set(id, DEFAULT_POLICY)
-      // `set` has compared with the policy of the place that the folder leaves.
+      // `set` only compared against the policy at the folder's old location.
       this.#mark(id)
     }
   }
 
-  /** Whether a file is public by a policy of its own. */
+  /**
+   * Checks whether an entry is a file that is public because of its own policy, not an inherited
+   * one.
+   */
   #isPublicFile(entry: NamespaceEntry | undefined): entry is FileEntry {
     return entry?.kind === 'file' && this.#isPublic(ownPolicy(entry))
   }
 
-  /** Keeps the index of public files. Called for each entry that is set or removed. */
+  /** Updates the index of public files. Must be called whenever an entry is set or removed. */
   entryChanged(
     { directoryId, name }: EntryName,
     before: NamespaceEntry | undefined,
@@ -123,7 +141,7 @@ export class FolderPolicyDraft {
     this.#init.records.flag(publicFileKey(directoryId, name), isListed)
   }
 
-  /** Sets the policy of a folder. With `default`, the folder has the policy of the folder above it. */
+  /** Sets a folder's storage policy. With `default`, the folder inherits its parent's policy. */
   set(id: DirectoryId, policy: string): void {
     const before = this.nearest(id).policy
     const own = this.#all.get(id)
@@ -142,20 +160,26 @@ export class FolderPolicyDraft {
     if (this.nearest(id).policy !== before) this.#mark(id)
   }
 
-  /** Called before a folder goes to the trash. Its files must not stay public by the policy of the place that it leaves. */
+  /**
+   * Marks a public folder for a policy update before it moves to the trash, so that its files don't
+   * keep a public policy inherited from the old location.
+   */
   setAside(id: DirectoryId): void {
     if (this.#isPublic(this.nearest(id).policy)) this.markBelow(id)
   }
 
-  /** Forgets a folder that is removed for good. */
+  /**
+   * Removes the policy and any pending policy update of a folder that is being permanently deleted.
+   */
   release(id: DirectoryId): void {
     if (this.#all.has(id)) this.set(id, DEFAULT_POLICY)
     this.unmark(id)
   }
 
   /**
-   * Called for an entry that gets a place in a folder. A file that inherits its policy gets that of the folder. A
-   * folder with files is marked, because they may need another policy.
+   * Applies policy inheritance to an entry that is being placed in a folder, and returns the
+   * resulting entry. A file without its own policy gets the folder's policy. A non-empty folder is
+   * marked for a background update, because its files may need a different policy.
    */
   placed(folder: DirectoryId, entry: NamespaceEntry): NamespaceEntry {
     if (entry.kind === 'file') return this.#inheriting(folder, entry)
@@ -174,14 +198,20 @@ export class FolderPolicyDraft {
     return policy === file.policy ? file : this.changed(file, policy, true)
   }
 
-  /** Changes the policy of a file. @returns its new entry */
+  /**
+   * Changes a file's storage policy and updates its content reference.
+   * @returns the updated entry
+   */
   changed(file: FileEntry, policy: string, isInherited: boolean): FileEntry {
     const { isInherited: _, ...rest } = file
     changeReference(this.#init.ledger, file.fileId, file.policy, policy)
     return { ...rest, policy, ...(isInherited && policy !== DEFAULT_POLICY && { isInherited }) }
   }
 
-  /** The leader looks at the files of marked folders. A folder with a policy of its own is not marked. */
+  /**
+   * Marks a folder so that the leader updates its files' inherited policies in the background. Does
+   * nothing if the folder has its own policy.
+   */
   markBelow(id: DirectoryId): void {
     if (!this.#all.has(id)) this.#mark(id)
   }
@@ -190,7 +220,11 @@ export class FolderPolicyDraft {
     this.#init.records.set(this.#changed(id), this.#init.version)
   }
 
-  /** @param since removes only the mark of this command */
+  /**
+   * Clears a folder's mark for a background policy update.
+   * @param since if given, the mark is cleared only if it was set by the command with this log
+   *   index
+   */
   unmark(id: DirectoryId, since?: number): void {
     const slot = this.#changed(id)
     if (slot.now === undefined || (since !== undefined && slot.now !== since)) return

@@ -1,4 +1,7 @@
-/** Directories that only came about through a key of S3. They end with their last key, as Hadoop and fsspec expect. Pure. */
+/**
+ * Creates directories and cleans up implicit ones. An implicit directory exists only because an S3
+ * key contains its path. It is removed along with its last key, as Hadoop and fsspec expect. Pure.
+ */
 
 import type { Attributes, Place } from '../../../wire/state/types.js'
 import type { ApplyContext } from '../../machine/index.js'
@@ -7,13 +10,16 @@ import { type DirectoryId, ROOT_DIRECTORY } from '../types.js'
 import { checkAttached, notDirectory } from '../walk.js'
 import { NamespaceDraft } from './draft.js'
 
-/** Somebody has asked for this directory, so it stays when it becomes empty. */
+/** Marks a directory as explicitly created, so that it is kept when it becomes empty. */
 export function makeExplicit(draft: NamespaceDraft, id: DirectoryId): void {
   const record = draft.directory(id)
   if (record?.isImplicit) draft.setDirectory(id, { ...record, isImplicit: false })
 }
 
-/** Like {@link makeExplicit}, for commands outside of the namespace. */
+/**
+ * Marks a directory as explicitly created and saves the change. This is {@link makeExplicit} for
+ * commands that have no namespace draft.
+ */
 export function keepDirectory(context: ApplyContext, id: DirectoryId): void {
   const draft = new NamespaceDraft(context)
   makeExplicit(draft, id)
@@ -21,8 +27,9 @@ export function keepDirectory(context: ApplyContext, id: DirectoryId): void {
 }
 
 /**
- * Removes this directory and those above it, as long as they are implicit and empty. They don't become past versions:
- * restoring a file creates its parents again. Of a very long chain, the upper ones stay.
+ * Removes a directory and then its ancestors, for as long as they are implicit and empty. They do
+ * not become past versions, because restoring a file recreates its parents. If the chain is long
+ * enough to reach the lookup limit, the upper directories remain.
  */
 export function removeImplicit(draft: NamespaceDraft, directoryId: DirectoryId): void {
   for (let id = directoryId; draft.hasLookupsLeft && isUnused(draft, id); ) {
@@ -33,7 +40,10 @@ export function removeImplicit(draft: NamespaceDraft, directoryId: DirectoryId):
   }
 }
 
-/** A quota, policy, undo window or expiry would be lost with the directory, and so would the hold on its past versions. */
+/**
+ * Checks whether a directory is implicit, empty and safe to remove. It must be kept if it has a
+ * quota, policy, undo window, expiry time or retention hold, because those would be lost with it.
+ */
 function isUnused(draft: NamespaceDraft, id: DirectoryId): boolean {
   const record = draft.directory(id)
   return (
@@ -48,7 +58,7 @@ function isUnused(draft: NamespaceDraft, id: DirectoryId): boolean {
 }
 
 /**
- * Creates the missing directories of a path with these attributes.
+ * Creates any missing directories along a path with the given attributes, like `mkdir -p`.
  * @param isImplicit see `DirectoryRecord`
  * @returns the id of the last directory
  */
@@ -72,6 +82,10 @@ export function makeDirectories(
   return id
 }
 
+/**
+ * Creates a directory and its entry in the parent, and returns its id. The caller must check that
+ * the name is free.
+ */
 export function makeDirectory(
   draft: NamespaceDraft,
   parentId: DirectoryId,

@@ -1,4 +1,4 @@
-/** For commands with several items, each of which succeeds or fails on its own. Pure. */
+/** Helpers for commands with several items that succeed or fail independently. Pure. */
 
 import { assert } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'
@@ -6,10 +6,13 @@ import type { EntryChange, PutItem, PutResult } from '../../../wire/state/types.
 import { isRefusal, refusal, refusedBy } from '../../machine/index.js'
 import type { NamespaceDraft } from './draft.js'
 
-/** The number of the field, and the length. */
+/** Encoding overhead per item, in bytes: the protobuf field tag and length prefix. */
 const ITEM_HEAD_BYTES = 5
 
-/** Applies each item on its own. The result has an error for each one that failed. */
+/**
+ * Applies each item independently. A rejected item is rolled back, and its error is returned in
+ * place of its result.
+ */
 export function applyItems<T>(
   draft: NamespaceDraft,
   items: readonly T[],
@@ -26,14 +29,17 @@ export function applyItems<T>(
   return { items: changes }
 }
 
-/** The change that a command with one item has made. @throws the error of the item */
+/**
+ * Unwraps the result of a command with a single item.
+ * @throws the item's error if it was rejected
+ */
 export function onlyChange({ items: [change] }: PutResult): EntryChange {
   assert(change !== undefined, 'each item has a result')
   if ('code' in change) throw refusal(change)
   return change
 }
 
-/** An upper limit for the size of an item in its command. */
+/** Returns an upper bound for the encoded size of a put item, in bytes. */
 export function putItemBytesMax(item: PutItem): number {
   return wire.PutItem.bytesMax(item) + ITEM_HEAD_BYTES
 }

@@ -1,6 +1,8 @@
 /**
- * The delete markers of S3. A marker is the end of a past version that nothing has replaced. Further markers are stacked
- * on it, in the same record. Pure.
+ * Commands for S3 delete markers. Pure.
+ *
+ * A delete marker has no record of its own. It is represented by the removal of a past version that
+ * nothing has replaced. Additional markers are stacked on top of it in the same record.
  */
 
 import { DpsError } from '../../../base/index.js'
@@ -12,7 +14,10 @@ import { checkNames, pathOf, spotAt } from '../walk.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
 
-/** Returns the log index of the newest marker. It is that of the command if a marker was added. */
+/**
+ * Adds a delete marker to a removed object, or drops one of several markers. Returns the log index
+ * of the newest marker, which is the command's own index if it added one.
+ */
 export const stackMarker = namespaceCommand({
   type: 'stackMarker',
   tag: 167,
@@ -28,14 +33,14 @@ export const stackMarker = namespaceCommand({
       const isFull = markers.length > LATER_MARKERS_MAX
       if (!isFull) markers.push({ index: draft.version, timeMs: draft.nowMs })
     }
-    // Dropping the last marker may bring the object back, which `removeVersion` does.
+    // Dropping the last marker can restore the object, so that case is left to `removeVersion`.
     if (markers.length === 0) throw versionsChanged()
     draft.changePastVersion(number, withMarkers(past, markers))
     return { newest: markers.at(-1)!.index }
   },
 })
 
-/** Returns the log index of the marker. */
+/** Adds a delete marker to a key that has no versions, and returns the marker's log index. */
 export const firstMarker = namespaceCommand({
   type: 'firstMarker',
   tag: 169,
@@ -73,16 +78,23 @@ export const firstMarker = namespaceCommand({
   },
 })
 
-/** Whether S3 lists this past version or its markers. */
+/** Checks whether a past version or its delete markers appear in S3 version listings. */
 export function isListed(past: PastVersion): boolean {
   return !past.isHistoryOnly || isOnlyMarker(past)
 }
 
+/**
+ * Returns the ABORTED error for an object whose versions were modified concurrently. The caller
+ * should read them again and retry.
+ */
 export function versionsChanged(): DpsError {
   return new DpsError('ABORTED', 'the versions of this object have changed')
 }
 
-/** Moves all markers of a past version, if it has some. They follow those of the target. */
+/**
+ * Moves all delete markers from the past version `from` to the past version `to`, appending them to
+ * its own markers. Without `to`, the markers are discarded.
+ */
 export function moveMarkers(draft: NamespaceDraft, from: number, to?: number): void {
   const ended = draft.pastVersion(from)
   if (ended === undefined || ended.isReplaced) return
@@ -96,7 +108,7 @@ export function moveMarkers(draft: NamespaceDraft, from: number, to?: number): v
   draft.changePastVersion(to!, withMarkers({ ...target, endedBy, endedActor, change }, markers))
 }
 
-/** The oldest first. */
+/** Returns the delete markers of a past version, oldest first. */
 function markersOf({
   isReplaced,
   untilIndex,

@@ -1,4 +1,4 @@
-/** `mkdir`. Pure. */
+/** The `mkdir` command, which creates a directory and optionally its parents. Pure. */
 
 import { DpsError } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'

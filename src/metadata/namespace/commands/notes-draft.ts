@@ -1,16 +1,25 @@
-/** Writes the notes of one command, and drops old ones. Pure. See `change-notes.ts`. */
+/** Writes the change notes of one command and prunes old ones. See `change-notes.ts`. Pure. */
 
 import type { ChangeNote, NotedEntry } from '../../../wire/state/types.js'
 import type { RecordDraft } from '../../machine/index.js'
 import { NOTES, NOTES_KEPT, NOTES_KEPT_KEY, noteKey } from '../change-notes.js'
 
-/** So that a note is always smaller than the largest record. */
+/**
+ * Maximum number of entries in one change note. This keeps a note below the maximum record size.
+ */
 const NOTE_ENTRIES_MAX = 512
-/** Limits the space of the notes. With full ones, this is more than one undo can take. */
+/**
+ * Maximum number of change notes to keep, which bounds their storage. With full notes, this covers
+ * more entries than a single undo can process.
+ */
 const NOTES_MAX = 20_000
-/** More than one command adds on average, so that old notes become fewer. */
+/**
+ * Maximum number of old change notes that one command prunes. It is higher than the average number
+ * added per command, so a backlog shrinks over time.
+ */
 const DROPPED_MAX = 4
 
+/** Appends change notes to the state on behalf of one command. */
 export class NotesDraft {
   readonly #records: RecordDraft
 
@@ -18,7 +27,10 @@ export class NotesDraft {
     this.#records = records
   }
 
-  /** @param keptSinceMs earlier notes are dropped */
+  /**
+   * Appends a change note, split into several records if necessary, and prunes a few old notes.
+   * @param keptSinceMs notes from before this time may be pruned
+   */
   add({ added, ...head }: ChangeNote, keptSinceMs: number): void {
     const kept = this.#records.slot(NOTES_KEPT_KEY, NOTES_KEPT, { first: 1, next: 1 })
     let { first, next } = kept.now!

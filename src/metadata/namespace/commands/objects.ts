@@ -1,4 +1,7 @@
-/** `describeObject` changes what S3 keeps about a file. Pure. */
+/**
+ * The `describeObject` command, which updates a file's S3 metadata, such as its tags and lock.
+ * Pure.
+ */
 
 import * as wire from '../../../wire/state/messages.js'
 import type { NamespaceEntry } from '../../../wire/state/types.js'

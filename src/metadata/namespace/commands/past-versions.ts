@@ -1,4 +1,7 @@
-/** The commands `dropVersions`, `setUndoWindow` and `setFolderWindow`. Pure. */
+/**
+ * The `dropVersions`, `setUndoWindow` and `setFolderWindow` commands, which control how long past
+ * versions are kept. Pure.
+ */
 
 import { CLOCK_TOLERANCE_MS, DpsError } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'
@@ -23,7 +26,7 @@ export const dropVersions = namespaceCommand({
     checkAuthor(by)
     let dropped = 0
     for (const number of versions) {
-      // The others are dropped by the next command.
+      // The remaining versions are left for the next command.
       if (draft.isSpent) break
       const past = draft.pastVersion(number)
       if (past === undefined || (keepsHistory && past.isHistoryOnly)) continue
@@ -34,7 +37,7 @@ export const dropVersions = namespaceCommand({
       }
       const isLocked = !keepsHistory && draft.isLocked(spanOf(past))
       if (isLocked || isLockedEntry(past.entry, draft.confirmedMs)) continue
-      // A state may have been sealed since the caller looked.
+      // A state may have been sealed since the caller checked.
       if (!keepsHistory && !draft.isAdmin && draft.isSealed(spanOf(past))) continue
       if (keepsHistory) deletePast(draft, number, past)
       else dropPast(draft, number, past)
@@ -45,13 +48,17 @@ export const dropVersions = namespaceCommand({
   },
 })
 
-/** An estimated date lacks the time for which the machines were off, so the first window may have been too short. */
+/**
+ * Extends a past version's retention by a second undo window. An estimated timestamp omits the time
+ * during which the machines were off, so the first window may have been too short.
+ */
 function withSecondWindow(
   draft: NamespaceDraft,
   { isDateEstimated: _, ...past }: PastVersion,
 ): PastVersion {
   const windowMs = draft.windows.keptUntilMs(past) - past.endedAtMs
-  // The time may have made a step that is too small to be doubted, beside a doubted jump from before the version.
+  // The clock may have made a step too small to be suspicious, in addition to a suspicious jump
+  // that predates the version.
   const certainMs = Math.max(windowMs, draft.confirmedMs - past.endedAtMs)
   const passedMs = Math.min(draft.nowMs - past.endedAtMs, certainMs + CLOCK_TOLERANCE_MS)
   return { ...past, windowMs: passedMs + windowMs }

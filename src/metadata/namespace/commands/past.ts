@@ -1,4 +1,4 @@
-/** Turns replaced and removed entries into past versions, or drops them. Pure. */
+/** Turns replaced and removed entries into past versions, or deletes them. Pure. */
 
 import { DpsError, UPLOADS_FOLDER } from '../../../base/index.js'
 import type { NamespaceEntry, Origin, PastVersion } from '../../../wire/state/types.js'
@@ -19,12 +19,19 @@ import { isKeptVersion, versioningIn } from '../versioning.js'
 import { pathOf, type Spot } from '../walk.js'
 import type { NamespaceDraft } from './draft.js'
 
-/** @throws INVALID_ARGUMENT */
+/**
+ * Validates the author of a change. Undefined is allowed.
+ * @throws INVALID_ARGUMENT if the author is empty or too long
+ */
 export function checkAuthor(by: Author): void {
   if (by === undefined || (by !== '' && Buffer.byteLength(by) <= AUTHOR_BYTES_MAX)) return
   throw new DpsError('INVALID_ARGUMENT', 'a change needs the peer id of the node that makes it')
 }
 
+/**
+ * Returns the origin record for a file version that this command creates: its author, log index and
+ * time.
+ */
 export function originOf({ version, nowMs, actor }: NamespaceDraft, by: string): Origin {
   return { by, index: version, timeMs: nowMs, ...(actor && { actor }) }
 }
@@ -33,29 +40,37 @@ export interface Ending {
   by: Author
   isReplaced: boolean
   isUndone?: boolean
-  /** @default the log index of the command */
+  /**
+   * The number of the change that `undo` groups this with.
+   * @default the log index of the command
+   */
   change?: number
-  /** True for a bucket of which the caller knows that it has no versions, and so no locked ones. */
+  /**
+   * True if the entry is a bucket that the caller knows to have no object versions, and therefore
+   * no locked ones.
+   */
   isEmptyBucket?: boolean
 }
 
 /**
- * Ends an entry that is no longer in its directory. With an author it becomes a past version, unless its folder
- * keeps none.
+ * Disposes of an entry that has been replaced or removed from its directory. If the change has an
+ * author, the entry becomes a past version, unless its folder keeps none. Locked entries always
+ * become past versions.
  */
 export function endEntry(draft: NamespaceDraft, spot: Spot, ending: Ending): void {
   const { directoryId, name, entry } = spot
   if (entry === undefined) return
   if (isLockedBucket(draft, entry) && !ending.isEmptyBucket) throw lockedBucket(name)
   const { windows } = draft
-  // A removed folder is one past version, so it gets the longest window of all that is in it.
+  // A removed folder becomes a single past version, so it gets the longest undo window of anything
+  // inside it.
   const sources =
     entry.kind === 'directory'
       ? windows.sourcesBelow(entry.directoryId)
       : [windows.sourceOf(directoryId)]
   const windowMs = Math.max(...sources.map((id) => windows.windowMs(id)))
   const hasAuthor = ending.by !== undefined
-  // A locked history needs the content, whatever else is set.
+  // A locked history needs the content regardless of all other settings.
   const isLocked = isLockedEntry(entry, draft.confirmedMs) || draft.retention.lockMs > 0
   const inside = entry.kind === 'directory' ? draft.directory(entry.directoryId)?.hold : undefined
   const heldUntilMs = Math.max(windows.heldUntilMs(directoryId, draft.nowMs), inside?.latestMs ?? 0)
@@ -70,8 +85,8 @@ export function endEntry(draft: NamespaceDraft, spot: Spot, ending: Ending): voi
 }
 
 /**
- * Deletes an entry that is no longer in its directory. Its content stays for the states that were sealed with it before
- * the log index `untilIndex`.
+ * Deletes an entry that has been removed from its directory, bypassing the trash. Its content is
+ * kept for any state that was sealed before the log index `untilIndex` and contains the entry.
  */
 export function deleteEntry(
   draft: NamespaceDraft,
@@ -86,10 +101,11 @@ export function deleteEntry(
   else releaseEntry(draft, entry)
 }
 
-/** Deletes a past version. Its content stays for the sealed states that contain it. */
+/** Deletes a past version. Its content is kept for any sealed states that contain it. */
 export function deletePast(draft: NamespaceDraft, number: number, past: PastVersion): void {
   const versioning = versioningIn(draft.directory(past.directoryId))
-  // A version that a bucket keeps is also in the states that were sealed after it was replaced.
+  // A version kept by a versioned bucket is also part of the states that were sealed after it was
+  // replaced.
   const isOfBucket = past.entry.kind === 'file' && isKeptVersion(versioning, past)
   const ended = isOfBucket ? { ...past, untilIndex: draft.version } : past
   if (draft.isSealed(spanOf(ended))) {
@@ -98,7 +114,9 @@ export function deletePast(draft: NamespaceDraft, number: number, past: PastVers
   } else dropPast(draft, number, past)
 }
 
-/** Drops a past version and releases its content, also if sealed states contain it. */
+/**
+ * Permanently deletes a past version and releases its content, even if sealed states contain it.
+ */
 export function dropPast(draft: NamespaceDraft, number: number, past: PastVersion): void {
   const { entry } = past
   noteLoss(draft, past)
@@ -106,7 +124,10 @@ export function dropPast(draft: NamespaceDraft, number: number, past: PastVersio
   releaseEntry(draft, entry.kind === 'file' ? withPastPolicy(entry) : entry)
 }
 
-/** Without its past version, the change that ended an entry can't be undone any more. */
+/**
+ * Marks the change that created a past version as irreversible, because it cannot be undone once
+ * the version is gone.
+ */
 function noteLoss(draft: NamespaceDraft, past: PastVersion): void {
   if (!past.isUndone && !past.isHistoryOnly) draft.noteIrreversible(past.endedBy, past.untilIndex)
 }
@@ -127,7 +148,8 @@ function addPast(
     entry: withoutExpiry(entry.kind === 'file' ? draft.referAsPast(entry) : entry),
     directoryId,
     name,
-    // A longer path is not needed to restore the entry while its directory exists.
+    // An overlong path can be omitted, because it isn't needed to restore the entry as long as its
+    // directory exists.
     path: Buffer.byteLength(path) > TARGET_BYTES_MAX ? '' : path,
     isReplaced,
     ...(heirId !== idOf(entry) && { heirId }),
@@ -142,14 +164,18 @@ function addPast(
   })
 }
 
-/** What the place from which an entry comes has promised for it. */
+/** The retention guarantees that an entry had at its previous location. */
 export interface Promised {
-  /** The window of a folder. 0 for that of the cluster. */
+  /** The undo window set on the folder or an ancestor, or 0 if the cluster-wide window applied. */
   windowMs: number
   heldUntilMs: number
 }
 
-/** The time until which an entry must be kept although it goes into this folder. 0 if the folder keeps it as long. */
+/**
+ * Returns the time until which an entry must be retained after moving into the folder `to`, to
+ * honor the guarantees of its previous location. Returns 0 if the destination retains it at least
+ * as long anyway.
+ */
 export function owedUntilMs(draft: NamespaceDraft, promised: Promised, to: DirectoryId): number {
   const { windows, nowMs } = draft
   const byWindowMs = promised.windowMs > windows.windowMs(to) ? nowMs + promised.windowMs : 0
@@ -158,8 +184,9 @@ export function owedUntilMs(draft: NamespaceDraft, promised: Promised, to: Direc
 }
 
 /**
- * Call it when a folder has got a new place. Nothing in it expires before `untilMs`. The folders above learn of its
- * holds, because each of them can be removed as one past version.
+ * Places a retention hold on a moved or restored folder, so that no past version in it expires
+ * before `untilMs`. The hold is also recorded on its ancestors, because each of them could be
+ * removed as a single past version.
  */
 export function holdFolder(draft: NamespaceDraft, id: DirectoryId, untilMs: number): void {
   const moved = draft.directory(id)!
@@ -167,7 +194,7 @@ export function holdFolder(draft: NamespaceDraft, id: DirectoryId, untilMs: numb
   if (latestMs <= draft.nowMs) return
   const hold = { untilMs: Math.max(untilMs, moved.hold?.untilMs ?? 0), latestMs }
   draft.setDirectory(id, { ...moved, hold })
-  // Ends at the root at the latest, which is its own parent.
+  // The loop stops at the root at the latest, because the root is its own parent.
   for (let at = moved.parentId; ; ) {
     const above = draft.directory(at)
     if (above === undefined || (above.hold?.latestMs ?? 0) >= latestMs) return
@@ -177,10 +204,13 @@ export function holdFolder(draft: NamespaceDraft, id: DirectoryId, untilMs: numb
 }
 
 /**
- * Checks the place to which an entry is moved. A moved file keeps its origin, which is its version id in a bucket. So it
- * could hide a locked version with the same id. The parts of uploads are removed without past versions.
+ * Checks that an entry may be moved to this location. Two destinations are forbidden:
  *
- * @throws PERMISSION_DENIED
+ * - A bucket with Object Lock. A moved file keeps its origin, which serves as its S3 version id, so
+ *   it could hide a locked version with the same id.
+ * - The uploads folder, because upload parts are deleted without leaving past versions.
+ *
+ * @throws PERMISSION_DENIED if the destination is forbidden
  */
 export function checkMoveTo(draft: NamespaceDraft, { directoryId, name }: Spot): void {
   const path = pathOf(draft, { directoryId, names: [name] })
@@ -193,6 +223,9 @@ export function checkMoveTo(draft: NamespaceDraft, { directoryId, name }: Spot):
   })
 }
 
+/**
+ * Returns a copy of the entry with its `id` and `hasMoved` fields replaced by those of `identity`.
+ */
 export function withIdentity<E extends EntryIdentity>(
   { hasMoved: _, ...entry }: E,
   identity: EntryIdentity,
@@ -200,11 +233,15 @@ export function withIdentity<E extends EntryIdentity>(
   return { ...entry, ...identity } as E
 }
 
+/** Returns a copy of the entry without its expiry time. */
 export function withoutExpiry({ expiresAtMs: _, ...entry }: NamespaceEntry): NamespaceEntry {
   return entry as NamespaceEntry
 }
 
-/** Releases the content of an entry that nothing refers to any longer. A directory is pruned later. */
+/**
+ * Releases the content of an entry that is no longer referenced. A non-empty directory is queued
+ * for pruning.
+ */
 function releaseEntry(draft: NamespaceDraft, entry: NamespaceEntry): void {
   if (entry.kind === 'file') draft.unrefer(entry)
   if (entry.kind !== 'directory') return
@@ -213,14 +250,18 @@ function releaseEntry(draft: NamespaceDraft, entry: NamespaceEntry): void {
 }
 
 /**
- * The log indexes between which an entry had its content. The version of the entry is not enough, because it also
- * changes with the attributes and the path, while the content stays.
+ * Returns the range of log indexes during which a past version had its content. The range starts at
+ * the file's origin, not at its version, because the version also changes with the attributes and
+ * the path.
  */
 export function spanOf({ entry, untilIndex }: Pick<PastVersion, 'entry' | 'untilIndex'>): Span {
   return { from: entry.kind === 'file' ? (entry.origin?.index ?? 0) : 0, until: untilIndex }
 }
 
-/** The same for a current entry. */
+/**
+ * Returns the open-ended range of log indexes during which a current file has had its content. See
+ * {@link spanOf}.
+ */
 export function spanOfEntry({ origin }: FileEntry): Span {
   return { from: origin?.index ?? 0, until: Number.POSITIVE_INFINITY }
 }

@@ -1,4 +1,7 @@
-/** `pinContent` and `unpinContent`: the cluster keeps a published file or folder that may have no path. Pure. */
+/**
+ * The `pinContent` and `unpinContent` commands. A cluster pin keeps a published file or folder
+ * stored even if it has no path. Pure.
+ */
 
 import { DpsError } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'

@@ -1,4 +1,7 @@
-/** `applyPolicy` and `inheritPolicy` change how files are stored that exist already. Pure. */
+/**
+ * The `applyPolicy` and `inheritPolicy` commands, which change the storage policy of existing
+ * files. Pure.
+ */
 
 import { DpsError } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'
@@ -47,12 +50,16 @@ function setFolderPolicy(draft: NamespaceDraft, id: DirectoryId, policy: string)
   draft.policies.set(id, policy)
   const after = draft.policies.nearest(id).policy
   draft.policies.checkMayGive(after, [before])
-  // Buckets inherit the policy of the top folder.
+  // Buckets inherit the root folder's policy.
   if (id === ROOT_DIRECTORY || draft.isDevice || hasObjectLock(draft, id))
     checkNotWeaker(draft, before, after)
 }
 
-/** With fewer copies, the next failure of a disk could destroy files that the caller can't. @throws PERMISSION_DENIED */
+/**
+ * Prevents non-admins from reducing a path's redundancy. With fewer copies, the next disk failure
+ * could destroy files that the caller is not allowed to destroy.
+ * @throws PERMISSION_DENIED if the policy `after` tolerates fewer failures than `before`
+ */
 export function checkNotWeaker(draft: NamespaceDraft, before: string, after: string): void {
   const failuresTolerated = (name: string) => {
     const { shards, needed } = policiesOf(draft.ledger.view)(name)
@@ -76,7 +83,7 @@ export const inheritPolicy = namespaceCommand({
   apply: (draft, { directoryId, names, marked }) => {
     let done = 0
     for (const name of names) {
-      // The leader continues with the other names.
+      // The leader sends the remaining names in another command.
       if (draft.isSpent) return { done }
       const entry = draft.entry(directoryId, name)
       if (entry?.kind === 'directory') draft.policies.markBelow(entry.directoryId)

@@ -1,10 +1,11 @@
-/** The public rights of buckets, as one command reads and changes them. Pure. */
+/** Buffers one command's changes to the public access settings of buckets. Pure. */
 
 import type { NamespaceEntry, PublicAccess } from '../../../wire/state/types.js'
 import type { RecordDraft } from '../../machine/index.js'
 import { PUBLIC_ACCESS, publicAccessKey } from '../public-access.js'
 import { type DirectoryId, ROOT_DIRECTORY } from '../types.js'
 
+/** A command's view of the public access settings of buckets, including its own changes. */
 export class PublicAccessDraft {
   readonly #records: RecordDraft
 
@@ -12,16 +13,23 @@ export class PublicAccessDraft {
     this.#records = records
   }
 
-  /** @param name of the bucket's entry in the root */
+  /**
+   * Returns a bucket's public access settings, or undefined if it has none.
+   * @param name the name of the bucket's entry in the root directory
+   */
   get(name: string): PublicAccess | undefined {
     return this.#records.slot(publicAccessKey(name), PUBLIC_ACCESS).now
   }
 
+  /** Stores a bucket's public access settings, or removes them if `access` is undefined. */
   set(name: string, access: PublicAccess | undefined): void {
     this.#records.set(this.#records.slot(publicAccessKey(name), PUBLIC_ACCESS), access)
   }
 
-  /** Called for each entry that is set or removed. */
+  /**
+   * Revokes a bucket's public access when its directory is removed, renamed or replaced. Must be
+   * called whenever an entry is set or removed.
+   */
   entryChanged(
     folder: DirectoryId,
     name: string,

@@ -1,4 +1,4 @@
-/** `setPublicAccess` changes what anybody may do in a bucket. Pure. */
+/** The `setPublicAccess` command, which changes what anonymous clients may do in a bucket. Pure. */
 
 import { DpsError } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'
@@ -8,7 +8,7 @@ import { pathAt } from '../reads.js'
 import { type DirectoryId, ROOT_DIRECTORY } from '../types.js'
 import { namespaceCommand } from './define.js'
 
-/** The command that ends the policy and all public ACLs of a bucket. */
+/** Returns the command that revokes a bucket's policy and all of its public ACLs. */
 export function withdrawalOf(
   directoryId: DirectoryId,
 ): SetPublicAccess & { type: 'setPublicAccess' } {
@@ -16,7 +16,7 @@ export function withdrawalOf(
   return { type: 'setPublicAccess', directoryId, policy, hasPublicAcl: false, hasObjectAcls: false }
 }
 
-/** Returns the new `objectAclsSince` of the bucket. */
+/** Updates a bucket's policy and public ACLs, and returns the bucket's new `objectAclsSince`. */
 export const setPublicAccess = namespaceCommand({
   type: 'setPublicAccess',
   tag: 168,

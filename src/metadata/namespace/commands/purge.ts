@@ -1,4 +1,7 @@
-/** `purge` removes a content from some paths and past versions. If these were the last ones, it records that. Pure. */
+/**
+ * The `purge` command, which permanently deletes the given files and past versions that have a
+ * certain content. Once the last reference is gone, it records the content as purged. Pure.
+ */
 
 import { DpsError } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'
@@ -12,10 +15,13 @@ import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
 import { checkAuthor, dropPast, spanOf, spanOfEntry } from './past.js'
 
-/** The most entries and past versions in one command. */
+/** Maximum number of entries, and of past versions, in one `purge` command. */
 export const PURGE_ITEMS_MAX = 256
 
-/** @throws FAILED_PRECONDITION if a locked block needs the content */
+/**
+ * Permanently deletes the listed entries and past versions if they still have the given content.
+ * @throws FAILED_PRECONDITION if a locked history block needs the content
+ */
 export const purge = namespaceCommand({
   type: 'purge',
   tag: 126,
@@ -52,7 +58,8 @@ export const purge = namespaceCommand({
     const purged = { timeMs: draft.nowMs, by }
     if (isGone) draft.setRecord(purgeKey(fileId), purged, PURGES)
     else if (entries.length + versions.length > 0) return { isGone }
-    // Segments and slices that other files still need have its bytes.
+    // Segments and slices that other files still need may contain the purged bytes, so mark them
+    // for rewriting.
     for (const [at, id] of stored.entries()) {
       const isKept = ledger.content(id) !== undefined
       const extent = extents[at]
@@ -68,6 +75,10 @@ function checkLock(draft: NamespaceDraft, entry: NamespaceEntry, span: Span): vo
   if (draft.isLocked(span)) throw lockedContent()
 }
 
+/**
+ * Returns the FAILED_PRECONDITION error for a file that cannot be purged because a locked history
+ * block contains it.
+ */
 export function lockedContent(): DpsError {
   return new DpsError('FAILED_PRECONDITION', 'a locked block of the history contains this file', {
     hint: 'see for how long the history is locked: dps-node history retention show',

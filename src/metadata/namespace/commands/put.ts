@@ -1,4 +1,7 @@
-/** `put` adds files, symlinks and directories to the namespace. Each item is atomic. Pure. */
+/**
+ * The `put` command, which adds files, symlinks and directories to the namespace. Each item is
+ * applied atomically. Pure.
+ */
 
 import { assert, DpsError } from '../../../base/index.js'
 import { CID_BYTES } from '../../../content/index.js'
@@ -79,7 +82,12 @@ function applyPut(draft: NamespaceDraft, command: PutOptions): PutResult {
   return { ...result, index: draft.version }
 }
 
-/** @param known the basis of each folder that earlier items of the command had. No item changes one */
+/**
+ * Rejects an item if the bucket or policy rules that it was planned against have changed. See
+ * `basis.ts`.
+ * @param known cache of the basis per folder for this command. It stays valid because no item can
+ *   change a basis
+ */
 function checkBasis(
   draft: NamespaceDraft,
   { place, basis }: PutItem,
@@ -96,7 +104,7 @@ function checkBasis(
   throw new DpsError('FAILED_PRECONDITION', 'the bucket or its policy has changed')
 }
 
-/** Where the contents of a put go. */
+/** The nodes on which the files of a put are placed. */
 interface Target extends Pick<NewReference, 'putter' | 'copies'> {
   placements: readonly (readonly PlacedHolder[])[]
 }
@@ -161,7 +169,8 @@ function putItem(
     if (fileId.length !== CID_BYTES || Buffer.byteLength(policy) > POLICY_BYTES_MAX) {
       throw new DpsError('INVALID_ARGUMENT', 'no file id, or too long a name of a policy')
     }
-    // Adds the new reference before the old one is removed, because both may refer to the same content.
+    // Add the new reference before removing the old one, because both may refer to the same
+    // content.
     const written = writtenOf(draft, content, target.placements)
     const ofFolder = draft.policies.nearest(directoryId).policy
     draft.policies.checkMayGive(policy, [ofFolder, ownPolicy(before)])
@@ -181,7 +190,7 @@ function putItem(
       ...(content.sha256 && { sha256: content.sha256 }),
       ...(content.sha1 && { sha1: content.sha1 }),
     }
-    // With other details, another mode or another owner it is another version, even if the bytes are the same.
+    // A change of S3 details, mode or owner creates a new version, even if the bytes are the same.
     const isSame =
       details === undefined &&
       entry?.kind === 'file' &&
@@ -211,13 +220,17 @@ function putItem(
     if (isSame) return { version: entry.version, replaced, unchanged: true }
     draft.setEntry(directoryId, name, { kind: 'symlink', target: content.target, ...common })
   }
-  // A replaced part of an S3 upload doesn't go to the trash, where its sender couldn't find it.
+  // A replaced S3 upload part bypasses the trash, because its sender could not find it there.
   const endedBy = replaced && isUploadPath(pathOf(draft, place)) ? undefined : by
   endEntry(draft, spot, { by: endedBy, isReplaced: true, change })
   return { version: common.version, replaced }
 }
 
-/** @throws the errors of {@link checkWritten} */
+/**
+ * Returns where a file's data was written, resolving an index into the command's list of
+ * placements. Returns undefined if nothing was written.
+ * @throws the errors of {@link checkWritten}
+ */
 function writtenOf(
   draft: NamespaceDraft,
   { written = 0 }: PutFile,
@@ -233,7 +246,10 @@ function writtenOf(
   return { holders }
 }
 
-/** Restores the attributes of a directory, whose times change when entries are added. */
+/**
+ * Restores a directory's attributes. This is a separate step because adding entries changes the
+ * directory's timestamps.
+ */
 function restore(draft: NamespaceDraft, id: DirectoryId, given: Attributes): void {
   const record = draft.directory(id)
   assert(record !== undefined, `directory ${id} has no record`)

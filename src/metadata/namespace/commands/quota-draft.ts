@@ -1,4 +1,4 @@
-/** The quotas of folders, as one command reads and changes them. Pure. */
+/** Buffers one command's changes to folder quotas, and enforces them. Pure. */
 import { DpsError, posixWord } from '../../../base/index.js'
 import type { RecordDraft } from '../../machine/index.js'
 import { QUOTA, QUOTA_FOLDERS } from '../codec.js'
@@ -24,6 +24,7 @@ export interface QuotaDraftInit extends ScopeOptions {
   usage: UsageDraft
 }
 
+/** A command's view of folder quotas. It checks the command's usage changes against them. */
 export class QuotaDraft {
   readonly #init: QuotaDraftInit
 
@@ -31,20 +32,24 @@ export class QuotaDraft {
     this.#init = init
   }
 
-  /** The folders that have one. Most clusters have none, so this is asked first. */
+  /** The folders that have a quota. Most clusters have none, so this set is checked first. */
   get #folders(): ReadonlySet<DirectoryId> {
     return this.#init.records.slot(QUOTA_FOLDERS_KEY, QUOTA_FOLDERS).now ?? NO_FOLDERS
   }
 
-  /** Whether the folder, or one below it, has a quota. */
+  /**
+   * Checks whether a folder or any of its descendants has a quota, in which case it cannot be moved
+   * or removed.
+   */
   isFixed(id: DirectoryId): boolean {
     return this.#init.records.slot(FIXED_FOLDERS_KEY, QUOTA_FOLDERS).now?.has(id) === true
   }
 
   /**
-   * The rights of people belong to paths. If a folder with a quota left its path, they could make a new one without it.
+   * Checks that a folder may be moved or removed. Permissions are tied to paths, so if a folder
+   * with a quota left its path, a user could create a new folder there without the quota.
    *
-   * @throws FAILED_PRECONDITION if the folder can't be moved or removed
+   * @throws FAILED_PRECONDITION if the folder or one of its descendants has a quota
    */
   checkMovable(id: DirectoryId): void {
     if (!this.isFixed(id)) return
@@ -61,7 +66,10 @@ export class QuotaDraft {
     )
   }
 
-  /** @param limitBytes 0 removes the quota */
+  /**
+   * Sets or removes a folder's quota.
+   * @param limitBytes the limit, or 0 to remove the quota
+   */
   set(id: DirectoryId, limitBytes: number): void {
     const { records, tree } = this.#init
     const others = [...this.#folders].filter((each) => each !== id)
@@ -78,9 +86,10 @@ export class QuotaDraft {
   }
 
   /**
-   * Checks the changes since the last call. Only a sum that has grown can be too large, so nothing that frees room is refused.
+   * Checks the usage changes since the last call against the quotas. Only usage that has grown can
+   * violate a quota, so a change that frees space is never rejected.
    *
-   * @throws RESOURCE_EXHAUSTED
+   * @throws RESOURCE_EXHAUSTED if a quota is exceeded
    */
   check(): void {
     const { records, tree, usage, scope } = this.#init

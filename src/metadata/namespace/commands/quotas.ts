@@ -1,4 +1,7 @@
-/** `setQuota` limits the size of a folder, and `countAsUpload` counts the parts of an upload for it. Pure. */
+/**
+ * The `setQuota` command, which limits a folder's size, and the `countAsUpload` command, which
+ * charges the parts of an upload to its destination folder. Pure.
+ */
 
 import * as wire from '../../../wire/state/messages.js'
 import { limitText } from '../../machine/index.js'

@@ -1,4 +1,7 @@
-/** `removeVersion` removes one version or delete marker of an S3 object, in one step. Sealed states keep its content. Pure. */
+/**
+ * The `removeVersion` command, which atomically removes one version or delete marker of an S3
+ * object. The content is kept for any sealed states that contain it. Pure.
+ */
 
 import * as wire from '../../../wire/state/messages.js'
 import type { RemoveVersion, SeenPast } from '../../../wire/state/types.js'
@@ -46,7 +49,7 @@ function removePast(draft: NamespaceDraft, number: number, heir: number | undefi
   if (past === undefined) return
   if (isLockedEntry(past.entry, draft.confirmedMs) || draft.isLocked(spanOf(past)))
     throw lockedObject()
-  // The object stays removed, also if this version is gone.
+  // The object must stay deleted even after this version is gone.
   moveMarkers(draft, number, heir)
   deletePast(draft, number, draft.pastVersion(number)!)
 }

@@ -1,6 +1,9 @@
 /**
- * `remove` and `prune`. Pure. One small command detaches a directory with all its entries, so nobody can
- * reach them any longer. Later commands of limited size delete the entries.
+ * The `remove` and `prune` commands. Pure.
+ *
+ * Deleting a directory tree takes two phases, so that no single command has to do unbounded work.
+ * First, one small command detaches the directory, which makes all of its entries unreachable.
+ * Later, `prune` commands delete the entries in batches.
  */
 
 import { DpsError, posixWord } from '../../../base/index.js'
@@ -21,6 +24,11 @@ export const remove = namespaceCommand({
   apply: applyRemove,
 })
 
+/**
+ * Removes an entry, keeping it as a past version where applicable. Returns the change number for
+ * `undo`.
+ * @throws FAILED_PRECONDITION if the entry is a non-empty directory and `recursive` is false
+ */
 export function applyRemove(
   draft: NamespaceDraft,
   { place, recursive, expected, by, emptySinceNs, parents, change = draft.version }: Remove,
@@ -58,7 +66,7 @@ function applyPrune(draft: NamespaceDraft, { directoryId, names }: Prune): { lef
   // A previous leader may have finished pruning this directory.
   if (!draft.isDetached(directoryId)) return { left: 0 }
   for (const name of names) {
-    // The leader prunes the other names with its next command.
+    // The leader prunes the remaining names with its next command.
     if (draft.isSpent) break
     const entry = draft.entry(directoryId, name)
     if (entry === undefined) continue

@@ -1,4 +1,4 @@
-/** `rename` moves one entry to another name or directory, atomically. Pure. */
+/** The `rename` command, which atomically moves an entry to another name or directory. Pure. */
 
 import { assert, DpsError } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'
@@ -41,6 +41,10 @@ export const rename = namespaceCommand({
   apply: applyRename,
 })
 
+/**
+ * Moves an entry, replacing the destination as POSIX `rename` does: a directory can replace only an
+ * empty directory, and a file or symlink cannot replace a directory.
+ */
 export function applyRename(draft: NamespaceDraft, command: Rename): EntryChange {
   const { from, expectedFrom, expectedTo, by, change = draft.version } = command
   checkNames(draft, from)
@@ -62,7 +66,7 @@ export function applyRename(draft: NamespaceDraft, command: Rename): EntryChange
   }
   checkMoveTo(draft, target)
   if (source.entry.kind === 'directory') {
-    // The folders of uploads expire.
+    // Upload folders have an expiry time, which the moved folder would keep.
     if (draft.isDevice && isUploadPath(pathOf(draft, from))) checkMayExpire(draft)
     if (isWithin(draft, target.directoryId, source.entry.directoryId)) {
       const paths = `${pathOf(draft, from)} to ${pathOf(draft, to)}`
@@ -122,7 +126,7 @@ function move(
   }
   const owedMs = hasOwnWindow ? 0 : owedUntilMs(draft, promised, target.directoryId)
   if (owedMs > 0 && entry.kind !== 'directory') leaveVersion(draft, source, by)
-  // `undo` needs the directory to move the entry back.
+  // `undo` needs the source directory in order to move the entry back.
   makeExplicit(draft, source.directoryId)
   draft.setEntry(source.directoryId, source.name, undefined)
   const moved =
@@ -146,7 +150,10 @@ function move(
   return version
 }
 
-/** The version is a copy with its own id, so that it stays in this folder's trash. `undo` skips it and moves the file back. */
+/**
+ * Leaves a past version of a moved file or symlink in its source folder. The version is a copy with
+ * its own id, so that it stays in that folder's trash. `undo` skips it and moves the original back.
+ */
 function leaveVersion(draft: NamespaceDraft, source: Spot, by: Author): void {
   const entry = source.entry as FileEntry | SymlinkEntry
   const shared = entry.kind === 'file' ? draft.referCopy(entry) : entry

@@ -1,4 +1,4 @@
-/** `restore` gives paths an earlier state. No content is copied. Pure. */
+/** The `restore` command, which reverts paths to an earlier state. No file data is copied. Pure. */
 
 import { DpsError, posixWord } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'
@@ -49,6 +49,11 @@ export const restore = namespaceCommand({
   },
 })
 
+/**
+ * Restores one past version to its original location or to `item.place`. If the item names no past
+ * version, this undoes an addition by removing the entry at `item.place`.
+ * @throws NOT_FOUND if the version is no longer available
+ */
 export function restoreItem(draft: NamespaceDraft, item: RestoreItem, by: Author): EntryChange {
   if (item.past === undefined) return removeAdded(draft, item, by)
   const past = draft.pastVersion(item.past)
@@ -66,7 +71,7 @@ export function restoreItem(draft: NamespaceDraft, item: RestoreItem, by: Author
   const spot = spotAt(draft, place)
   const isElsewhere = spot.directoryId !== past.directoryId || spot.name !== past.name
   if (isElsewhere && isLockedEntry(past.entry, draft.confirmedMs)) throw lockedObject()
-  // A version that the bucket keeps has its id already.
+  // A version kept by the bucket already has its own version id, so it cannot hide another version.
   const versioning = versioningIn(draft.directory(spot.directoryId))
   if (isElsewhere || !isKeptVersion(versioning, past)) checkMoveTo(draft, spot)
   checkExpected(draft, place, spot.entry, item.expected)
@@ -88,7 +93,7 @@ export function restoreItem(draft: NamespaceDraft, item: RestoreItem, by: Author
   }
   const owedMs = isElsewhere ? owedUntilMs(draft, promised, spot.directoryId) : 0
   if (past.entry.kind === 'file') draft.referAgain(past.entry)
-  // In a folder with a shorter window, the restored entry can't take the place of the past version.
+  // When restoring into a folder with a shorter undo window, the past version must be kept as well.
   if (owedMs === 0 || past.entry.kind === 'directory') draft.takePastVersion(item.past)
   else if (past.entry.kind === 'file') draft.referAsPast(draft.referCopy(past.entry))
   draft.setEntry(spot.directoryId, spot.name, entryOf(draft, past, spot.entry))
@@ -102,7 +107,10 @@ export function restoreItem(draft: NamespaceDraft, item: RestoreItem, by: Author
   return { version: draft.version, replaced: isReplaced, names }
 }
 
-/** The former place, or the former path if the directory doesn't exist any more. */
+/**
+ * Returns the default restore location: the version's original directory, or its original path if
+ * that directory no longer exists.
+ */
 function placeOf(draft: NamespaceDraft, { directoryId, name, path }: PastVersion): Place {
   if (isAttached(draft, directoryId)) return { directoryId, names: [name] }
   if (path !== '') return { directoryId: ROOT_DIRECTORY, names: namesInPath(path) }
@@ -110,8 +118,9 @@ function placeOf(draft: NamespaceDraft, { directoryId, name, path }: PastVersion
 }
 
 /**
- * Returns the restored entry. It keeps its origin, so that `undo --since` finds it again, and it still names who made it.
- * It gets its id back, unless its file still exists.
+ * Builds the entry for a restored version. The entry keeps its origin, so that `undo --since` can
+ * find it again and it still shows its original author. It also gets its old id back, unless a file
+ * with that id still exists.
  */
 function entryOf(
   draft: NamespaceDraft,

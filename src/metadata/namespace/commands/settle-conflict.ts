@@ -1,4 +1,7 @@
-/** `settleConflict` keeps one of several entries of a folder, and makes past versions of the others, atomically. Pure. */
+/**
+ * The `settleConflict` command, which resolves a conflict atomically. It keeps one of several
+ * entries in a folder and turns the others into past versions. Pure.
+ */
 
 import { DpsError } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'
@@ -44,7 +47,7 @@ function applySettle(
     )
   }
   for (const other of sides.slice(1)) {
-    // A file that the move replaces becomes an earlier version of the kept one.
+    // A file that the move overwrites becomes an earlier version of the kept file.
     const isReplaced = other.name === name && !other.isFolder && !sides[0]!.isFolder
     if (!isReplaced) applyRemove(draft, { place: other.place, recursive: true, by, parents: false })
   }

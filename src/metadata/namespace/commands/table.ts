@@ -1,4 +1,7 @@
-/** The commands of the namespace, which is a tree of names that refer to contents. */
+/**
+ * The table of namespace commands. The namespace is the directory tree that maps paths to file
+ * content.
+ */
 import { setAttributes } from './attributes.js'
 import { bringBack } from './bring-back.js'
 import { copy } from './copy.js'

@@ -1,6 +1,9 @@
 /**
- * Leases of transactions. A node opens a transaction before it stores the chunks of a put, and can commit only while
- * the transaction is open. After a transaction was closed, its commit can therefore never arrive. Pure.
+ * Commands that open, renew and close write transactions. Pure.
+ *
+ * A transaction is a lease. A node opens one before storing the chunks of a put, and can commit
+ * only while it is open. Closing a transaction therefore fences the writer: a late commit is always
+ * rejected.
  */
 
 import { DpsError } from '../../../base/index.js'
@@ -21,7 +24,7 @@ export const openTransaction = namespaceCommand({
   apply: open,
 })
 
-/** Opens the transaction that has the index of the current command as its number. */
+/** Opens a write transaction whose id is the log index of the current command. */
 export function open(
   draft: NamespaceDraft,
   { holder, ttlMs }: Omit<OpenTransaction, 'type'>,

@@ -1,4 +1,4 @@
-/** The usage of folders, as one command changes it. Pure. See `usage.ts`. */
+/** Buffers one command's changes to the storage usage of folders. See `usage.ts`. Pure. */
 
 import { DpsError } from '../../../base/index.js'
 import type {
@@ -26,14 +26,15 @@ import {
   type UsageKind,
 } from '../usage.js'
 
+/** A command's view of folder usage. Every change is propagated to the folder's ancestors. */
 export class UsageDraft {
   readonly #records: RecordDraft
   readonly #tree: Pick<NamespaceTree, 'directory'>
-  /** A second index of the slots, because building a key is slow. */
+  /** Cache of usage slots by directory id, because building a state key is slow. */
   readonly #slots = new Map<DirectoryId, Slot<UsageRecord>>()
-  /** What the changed folders used before. */
+  /** The usage of each changed folder before it was changed. */
   #before = new Map<DirectoryId, Usage>()
-  /** How often a record was looked up. */
+  /** Number of usage record lookups so far. They count towards the command's lookup limit. */
   lookups = 0
 
   constructor(records: RecordDraft, tree: Pick<NamespaceTree, 'directory'>) {
@@ -41,18 +42,25 @@ export class UsageDraft {
     this.#tree = tree
   }
 
+  /** Returns a folder's usage, which is all zeros if it has no record. */
   get(id: DirectoryId): UsageRecord {
     this.lookups++
     return this.#slot(id).now ?? emptyUsage(id, this.#tree.directory(id))
   }
 
-  /** The folders that have changed since the last call, with what they used before. */
+  /**
+   * Returns the folders whose usage has changed since the last call, each with its previous usage.
+   */
   takeChanged(): ReadonlyMap<DirectoryId, Usage> {
     const before = this.#before
     this.#before = new Map()
     return before
   }
 
+  /**
+   * Updates the usage of a folder and its ancestors when one of its entries is added, changed or
+   * removed.
+   */
   entryChanged(
     folder: DirectoryId,
     before: NamespaceEntry | undefined,
@@ -66,12 +74,15 @@ export class UsageDraft {
   }
 
   /**
-   * Call it after a folder was counted in a new parent.
+   * Updates the subtree heights of a folder's ancestors. Call it after the folder has been charged
+   * to a new parent.
    *
-   * @throws INVALID_ARGUMENT if a folder would be deeper than {@link DEPTH_MAX}, or in an upload
+   * @throws INVALID_ARGUMENT if the nesting depth would exceed {@link DEPTH_MAX}, or if the parent
+   *   is an upload
    */
   folderPlaced(id: DirectoryId, parentId: DirectoryId): void {
-    // An upload counts for another folder, so the folders above it wouldn't learn of its height.
+    // An upload is charged to a different folder, so its actual ancestors would never see its
+    // height.
     if (this.get(parentId).countedAs === 'uploads') throw folderInUpload()
     let { height } = this.get(id)
     for (let at = parentId; at !== DETACHED; ) {
@@ -83,14 +94,20 @@ export class UsageDraft {
     }
   }
 
-  /** Counts all that is below a folder as an upload for another folder. @throws INVALID_ARGUMENT */
+  /**
+   * Charges everything in the folder `id` to the folder `parentId` as an unfinished upload.
+   * @throws INVALID_ARGUMENT if the upload contains subfolders or would be charged to itself
+   */
   countAsUpload(id: DirectoryId, parentId: DirectoryId, reservedBytes?: number): void {
     if (this.get(id).height > 0) throw folderInUpload()
     this.move(id, { parentId, countedAs: 'uploads', reservedBytes })
     this.folderPlaced(id, parentId)
   }
 
-  /** Call it before the record of a folder gets other attributes or is dropped, and after it was created. */
+  /**
+   * Accounts for a change in a folder's user attributes. Call it before the folder's attributes are
+   * changed or its record is deleted, and after the record is created.
+   */
   attributesChanged(
     id: DirectoryId,
     before: DirectoryRecord | undefined,
@@ -101,22 +118,24 @@ export class UsageDraft {
     this.#add(id, 'files', { bytes: 0, entries })
   }
 
+  /** Updates the usage when a past version is added, changed or removed. */
   pastChanged(before: PastVersion | undefined, now: PastVersion | undefined): void {
-    // Adds first, so that the record of a removed folder doesn't vanish in between.
+    // Add before subtracting, so that the usage record of a removed folder isn't deleted in
+    // between.
     if (now) this.#add(now.directoryId, kindOfPast(now), amountOfPast(now))
     if (before) this.#add(before.directoryId, kindOfPast(before), negated(amountOfPast(before)))
     if (now?.entry.kind !== 'directory' || (before && kindOfPast(before) === kindOfPast(now)))
       return
     const id = now.entry.directoryId
-    // Only a locked history keeps an aborted upload, and nobody finds it in their trash.
+    // An aborted upload is kept only for a locked history, and does not appear in anyone's trash.
     const isUpload = this.get(id).countedAs === 'uploads'
     this.move(id, { countedAs: isUpload ? 'history' : kindOfPast(now) })
   }
 
   /**
-   * Counts all that is below a folder for another parent, or as another kind.
+   * Charges a folder's entire usage to a different parent, or to a different usage category.
    *
-   * @throws INVALID_ARGUMENT if the folder would count for itself
+   * @throws INVALID_ARGUMENT if the folder would be charged to itself or to one of its descendants
    */
   move(
     id: DirectoryId,
@@ -183,16 +202,19 @@ function folderInUpload(): DpsError {
   return new DpsError('INVALID_ARGUMENT', "an unfinished upload can't contain folders")
 }
 
-/** What a kind of a folder counts as in the folder above. */
+/** Returns the category under which a folder's usage of the given kind is charged to its parent. */
 function above({ countedAs }: UsageRecord, kind: UsageKind): CountedAs {
   return kind === 'files' ? countedAs : kind
 }
 
-/** What a kind of a folder adds to the folder above. An upload counts with the size that it has announced. */
+/**
+ * Returns the amount that a folder's usage of the given kind adds to its parent. An upload is
+ * charged at least its declared size.
+ */
 function passedUp(record: UsageRecord, kind: UsageKind): Amount {
   const { reservedBytes, [kind]: amount } = record
   if (!reservedBytes || above(record, kind) !== 'uploads' || kind !== 'files') return amount
-  // A record without entries isn't kept.
+  // Report at least one entry, because usage records without entries are not stored.
   return { bytes: Math.max(amount.bytes, reservedBytes), entries: Math.max(amount.entries, 1) }
 }
 
@@ -200,7 +222,10 @@ function negated({ bytes, entries }: Amount): Amount {
   return { bytes: -bytes, entries: -entries }
 }
 
-/** Copies take no space, so their sizes can add up to more than a number holds. */
+/**
+ * Clamps a sum to the range of non-negative safe integers. Copies of files take no space, so their
+ * sizes can add up to more than that.
+ */
 function inRange(sum: number): number {
   return Math.min(Math.max(0, sum), Number.MAX_SAFE_INTEGER)
 }

@@ -1,4 +1,7 @@
-/** `setUserAttribute` sets or removes a `user.*` attribute of an entry. Pure. */
+/**
+ * The `setUserAttribute` command, which sets or removes a `user.*` extended attribute of an entry.
+ * Pure.
+ */
 
 import { DpsError } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'
@@ -36,7 +39,7 @@ export const setUserAttribute = namespaceCommand({
       draft.changeEntry(directoryId, name, { ...entry, ...change, attributes } as typeof spot.entry)
     } else {
       const id = spot?.entry?.directoryId ?? place.directoryId
-      // The settings of a bucket, such as its lifecycle rules, apply to all of its objects.
+      // A bucket's settings, such as its lifecycle rules, apply to all of its objects.
       if (command.name.startsWith(S3_ATTRIBUTE_PREFIX))
         draft.scope?.checkTree({ directoryId: id, names: [] })
       const record = draft.directory(id)!
@@ -47,14 +50,16 @@ export const setUserAttribute = namespaceCommand({
 })
 
 /**
- * Returns the attributes with a `user.*` attribute set, or removed if `value` is undefined.
+ * Returns a copy of the attributes with one `user.*` attribute set, or removed if `value` is
+ * undefined.
  *
- * @param path only for error messages
+ * @param path used only in error messages
  * @throws INVALID_ARGUMENT if the name is too long or doesn't begin with `user.`
  * @throws ALREADY_EXISTS if the attribute exists and `exists` is false
- * @throws FAILED_PRECONDITION if it is missing, and `exists` is true or it is to be removed
+ * @throws FAILED_PRECONDITION if the attribute is missing, and either `exists` is true or it is
+ *   being removed
  * @throws PERMISSION_DENIED if Object Lock forbids the change
- * @throws RESOURCE_EXHAUSTED if the attributes would be too many or too large
+ * @throws RESOURCE_EXHAUSTED if the attributes would exceed the limit on their number or total size
  */
 export function withUserAttribute(
   { user: before, ...attributes }: Attributes,
@@ -73,7 +78,7 @@ export function withUserAttribute(
   }
   const isThere = before?.has(name) === true
   if (name === S3_LOCK_ATTRIBUTE && isThere && value === undefined) throw lockedObject()
-  // S3 finds the versions, and their ids, by this attribute.
+  // S3 relies on this attribute to find object versions and their ids.
   if (name === S3_VERSIONS_ATTRIBUTE && before?.has(S3_LOCK_ATTRIBUTE)) throw lockedObject()
   if (exists === false && isThere) throw new DpsError('ALREADY_EXISTS', `${path} has ${name}`)
   if (!isThere && (exists || value === undefined)) {

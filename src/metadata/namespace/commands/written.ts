@@ -1,6 +1,7 @@
 /**
- * The commands of a write, besides `put`: they add segments while a large file is written, and keep an extent or a
- * content as it was written anew. All fail with FAILED_PRECONDITION if their transaction is closed. Pure.
+ * The commands other than `put` that a write uses. They add segments while a large file is being
+ * written, and commit a rewritten extent or file. All of them fail with FAILED_PRECONDITION if
+ * their transaction is closed. Pure.
  */
 
 import { DpsError } from '../../../base/index.js'
@@ -17,7 +18,7 @@ import {
 import { POLICY_BYTES_MAX } from '../limits.js'
 import { namespaceCommand } from './define.js'
 
-/** The most segments that one command adds. */
+/** Maximum number of segments that one command can add. */
 export const ADDED_SEGMENTS_MAX = 256
 
 export const addSegments = namespaceCommand({

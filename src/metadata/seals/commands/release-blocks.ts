@@ -1,6 +1,6 @@
 /**
- * `releaseBlocks`: the states of these blocks, and the contents that only they need, may be deleted. Locked ones
- * stay.
+ * `releaseBlocks`: allows the states of the given blocks to be deleted, along with any file data
+ * that only they need. Locked states are kept.
  */
 
 import * as wire from '../../../wire/state/messages.js'

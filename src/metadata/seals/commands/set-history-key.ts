@@ -1,10 +1,16 @@
-/** `setHistoryKey`: from now on, all members encrypt the stored states with this key. Pure. */
+/**
+ * `setHistoryKey`: sets the key that all members use to encrypt their stored states from now on.
+ * This module is pure.
+ */
 import * as wire from '../../../wire/state/messages.js'
 import { defineCommand, type Getter, keyOf, PREFIX } from '../../machine/index.js'
 
 export const HISTORY_KEY_KEY = keyOf(PREFIX.meta, 'key')
 
-/** The id of the key with which the states are encrypted. Undefined if they are not. */
+/**
+ * Returns the id of the key that the states are encrypted with, or undefined if they are not
+ * encrypted.
+ */
 export function historyKeyId(state: Getter): string | undefined {
   const bytes = state.get(HISTORY_KEY_KEY)?.bytes
   return bytes && Buffer.from(bytes).toString('hex')

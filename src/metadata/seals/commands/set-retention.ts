@@ -1,4 +1,7 @@
-/** `setRetention` and `countRunning`: for how long sealed states are kept, and locked. Pure. */
+/**
+ * The `setRetention` and `countRunning` commands, which control how long sealed states are retained
+ * and locked. This module is pure.
+ */
 
 import { DpsError } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'
@@ -17,7 +20,7 @@ import {
 } from '../retention.js'
 
 const KEPT_MS_MAX = 100 * 365 * 24 * 3600_000
-/** The periods, as the messages name them. */
+/** The name of each retention period in error messages. */
 const PERIODS = {
   allMs: 'all states',
   hourlyMs: 'hourly states',
@@ -27,7 +30,11 @@ const PERIODS = {
 } as const
 const RULE = Object.keys(PERIODS) as (keyof RetentionRule)[]
 
-/** @throws FAILED_PRECONDITION if it would weaken the lock */
+/**
+ * The command that sets how long sealed states are retained and locked.
+ *
+ * @throws FAILED_PRECONDITION if the change would weaken the lock
+ */
 export const setRetention = defineCommand({
   type: 'setRetention',
   tag: 124,
@@ -55,7 +62,8 @@ export const setRetention = defineCommand({
     checkLock(before, wanted)
     const { ranMs, countedMs } = before
     const isNewLock = before.lockMs === 0 && wanted.lockMs > 0
-    // The record of the blocks has room for the running time only if it isn't 0.
+    // Start at 1, because the record of retained blocks only has space for the running time if it
+    // is nonzero.
     const next = isNewLock
       ? { ...wanted, ranMs: 1, countedMs: timeMs }
       : { ...wanted, ranMs, countedMs }
@@ -67,7 +75,12 @@ export const setRetention = defineCommand({
   },
 })
 
-/** @throws FAILED_PRECONDITION if the wanted rule would weaken the lock */
+/**
+ * Checks that new retention settings don't weaken the current lock.
+ *
+ * @throws FAILED_PRECONDITION if they shorten the lock, or shorten a retention period to less than
+ *   the lock
+ */
 export function checkLock(before: Retention, wanted: Omit<SetRetention, 'type'>): void {
   const { lockMs } = before
   const refuse = (what: string) => {
@@ -83,7 +96,7 @@ export function checkLock(before: Retention, wanted: Omit<SetRetention, 'type'>)
   }
 }
 
-/** Limits what a single wrong report can add. */
+/** Maximum running time that one report can add, which limits the effect of an incorrect report. */
 const REPORT_MS_MAX = 3600_000
 
 export const countRunning = defineCommand({
@@ -94,7 +107,7 @@ export const countRunning = defineCommand({
   apply: ({ view, timeMs }, { ranMs }) => {
     const before = retentionOf(view)
     if (before.lockMs === 0) return {}
-    // The cluster's time must have passed too, so that reports can't be repeated.
+    // Cluster time must have advanced by as much, so that repeating a report gains nothing.
     const addedMs = Math.min(ranMs, REPORT_MS_MAX, Math.max(0, timeMs - before.countedMs))
     const next = { ...before, ranMs: before.ranMs + addedMs, countedMs: timeMs }
     view.putRecord(RETENTION_KEY, next, RETENTION)

@@ -1,4 +1,7 @@
-/** `signBlock`: a voter has computed the root of the sealed state, and signed the block with this root. */
+/**
+ * `signBlock`: a voter submits the root that it computed for the sealed state, and its signature of
+ * the block with that root.
+ */
 
 import { DpsError } from '../../../base/index.js'
 import { formatNote, isSignedBy } from '../../../chain/index.js'
@@ -7,7 +10,10 @@ import { defineCommand, keyOf, PREFIX } from '../../machine/index.js'
 import { RETAINED, RETAINED_KEY, retainedBlocks, retentionOf } from '../retention.js'
 import { agreedRoot, blockText, readSeal, SEAL_KEY, SEALS } from '../seal.js'
 
-/** The block exists as soon as more than half of the voters have signed the same root. */
+/**
+ * The command that records a voter's signature. The block is created as soon as a majority of the
+ * voters have signed the same root.
+ */
 export const signBlock = defineCommand({
   type: 'signBlock',
   tag: 121,
@@ -37,7 +43,7 @@ export const signBlock = defineCommand({
       const retained = [...retainedBlocks(view), { height, index, timeMs, ranMs }]
       view.putRecord(RETAINED_KEY, retained, RETAINED)
     }
-    // Later signatures are added to the block.
+    // Signatures that arrive after the majority are added to the block too.
     const note = formatNote({
       text: blockText(signed, agreed),
       signatures: signatures.filter((each) => each.root === agreed),

@@ -1,4 +1,4 @@
-/** The commands that sign blocks, and decide how long their states are kept. */
+/** The commands that sign blocks and control how long their states are retained. */
 import { releaseBlocks } from './release-blocks.js'
 import { setHistoryKey } from './set-history-key.js'
 import { countRunning, setRetention } from './set-retention.js'

@@ -1,4 +1,4 @@
-/** Where the uploads of a page go: into the drive of a person who has logged in, or to a link for guests. */
+/** Upload destinations: either the logged-in user's drive or an upload-only guest link. */
 import { joinPath, listFolder, makeFolder, parentOf } from '../../api/drive'
 import { ApiError } from '../../api/rpc'
 import { addSharedFile, readShare } from '../../api/share'
@@ -17,24 +17,37 @@ import { groupBy, type UploadItem } from './upload'
 type Sending = Pick<UploadOptions, 'signal' | 'onProgress'>
 
 export interface Destination {
-  /** Separates the uploads of different people and links in the same browser. */
+  /**
+   * Identifies the user or link, to keep their uploads separate from others in the same browser.
+   */
   readonly sender: string
-  /** Maximum number of items that are sent at the same time. */
+  /** Maximum number of items to upload concurrently. */
   readonly runningMax: number
-  /** Whether an item can be sent twice without harm, so that uploads may retry by themselves. */
+  /** Whether sending an item twice is harmless, so that uploads can be retried automatically. */
   readonly isIdempotent: boolean
-  /** Runs before an upload starts or continues. @throws ApiError if it must not */
+  /**
+   * Runs the checks that are needed before an upload starts or resumes.
+   *
+   * @throws ApiError if the upload must not proceed
+   */
   prepare(): Promise<void>
   /**
-   * @returns whether the drive had the content already
+   * Uploads a file, or creates a folder, below `folder`.
+   *
+   * @returns true if the drive already had the file's content
    * @throws ApiError
    */
   send(folder: string, item: UploadItem, sending: Sending): Promise<boolean>
-  /** Returns those of the finished items that are still at the destination, edited or not. @throws ApiError */
+  /**
+   * Returns the uploaded items that still exist at the destination, even if they have been edited
+   * since.
+   *
+   * @throws ApiError
+   */
   findRemaining(folder: string, items: readonly UploadItem[]): Promise<UploadItem[]>
-  /** Frees the parts of unfinished items that have arrived. */
+  /** Deletes the partial data of unfinished items from the destination. */
   abandon(folder: string, items: readonly UploadItem[]): void
-  /** Returns a sentence about a failure, with advice that the sender can follow. */
+  /** Returns a user-facing message for an error, with advice that the uploader can act on. */
   explain(error: ApiError): string
 }
 
@@ -45,11 +58,15 @@ function targetOf(folder: string, { path, newPath = path }: UploadItem): string 
   return joinPath(folder, newPath)
 }
 
-/** @param user empty for the owner of the node */
+/**
+ * Returns the destination that uploads into the drive as the given user.
+ *
+ * @param user the user's name, or an empty string for the node's owner
+ */
 export function driveOf(user: string): Destination {
   return {
     sender: `user ${user}`,
-    // A browser has six connections to a node. Pictures and listings need some of them.
+    // Browsers allow six connections per host, and thumbnails and listings need some of them.
     runningMax: 3,
     isIdempotent: true,
     prepare: confirmPerson,
@@ -63,9 +80,9 @@ export function driveOf(user: string): Destination {
         if (!(error instanceof ApiError && VERSION_MISMATCH.has(error.code))) throw error
         const entry = await currentEntry(path, sending.signal)
         if ((entry?.version ?? 0) === version) throw error
-        // The file that was to be replaced is gone.
+        // The file to be replaced has been deleted, so upload this one as a new file.
         if (entry === undefined) return uploadFile(file, path, { ...sending, version: 0, user })
-        // The response to an earlier attempt was lost, or the same file was dropped again.
+        // The response to an earlier attempt was lost, or the user dropped the same file again.
         if (await hasSameContent(entry, file, sending.signal)) return true
         item.conflictVersion = entry.version
         throw ApiError.nameTaken()
@@ -93,7 +110,7 @@ export function driveOf(user: string): Destination {
   }
 }
 
-/** The names of the files that this guest has added. */
+/** Names of the files that this guest has uploaded. */
 export const addedByGuest = new Store<readonly string[]>([])
 
 const GUEST_ADVICE: Record<string, string> = {
@@ -102,12 +119,18 @@ const GUEST_ADVICE: Record<string, string> = {
   unauthenticated: 'This link has ended, or has a new password. Reload the page.',
 }
 
-/** Links take no folders, so the files of a folder arrive side by side. @param link the secret of the link */
+/**
+ * Returns the destination that uploads through a guest link. Links don't support subfolders, so
+ * uploaded folders are flattened.
+ *
+ * @param link the link's secret
+ */
 export function linkOf(link: string): Destination {
   let roomBytes = Number.POSITIVE_INFINITY
   return {
     sender: `link ${link.slice(-8)}`,
-    // The node picks a free name for each file, and two files could get the same one.
+    // Upload one at a time, because the node picks an unused name and concurrent uploads could get
+    // the same one.
     runningMax: 1,
     isIdempotent: false,
     async prepare() {
@@ -115,7 +138,8 @@ export function linkOf(link: string): Destination {
     },
     async send(_, { file }, sending) {
       if (file === undefined) return false
-      // A browser that is still sending may not show the node's refusal.
+      // Check the size up front, because a browser that is still sending may not surface the node's
+      // rejection.
       if (file.size > roomBytes) {
         throw new ApiError('out_of_range', 'this link has no room for a file of this size')
       }
@@ -124,7 +148,7 @@ export function linkOf(link: string): Destination {
       addedByGuest.set([...addedByGuest.value, file.name])
       return false
     },
-    // Guests can't see the files of the folder.
+    // Guests can't list the folder, so assume that everything is still there.
     findRemaining: async (_, items) => [...items],
     abandon: () => {},
     explain: (error) =>

@@ -1,16 +1,21 @@
 /**
- * Opens dropped files again, through the handles of the File System Access API. Handles don't reach every file:
- * Chromium refuses names like `Who pays?.txt`. So they are never used to list a folder.
+ * Reopens dropped files through File System Access API handles. Handles can't reach every file,
+ * because Chromium rejects names like `Who pays?.txt`, so they are never used to list a folder.
  */
 import { attachFiles, itemOf, type Upload, type UploadItem } from './upload'
 
-/** The parts of the API that TypeScript doesn't know. */
+/** Permission methods of the File System Access API that TypeScript's DOM types don't include. */
 interface PermittedHandle extends FileSystemHandle {
   queryPermission(): Promise<PermissionState>
   requestPermission(): Promise<PermissionState>
 }
 
-/** @param options.asks shows the browser's question if needed. That works only after a click */
+/**
+ * Checks whether the page has permission to read all of an upload's file system handles.
+ *
+ * @param options.asks shows the browser's permission prompt if necessary, which works only after a
+ *   click
+ */
 export async function mayReopen({ handles }: Upload, { asks }: { asks: boolean }) {
   for (const handle of handles as readonly PermittedHandle[]) {
     const state = asks ? handle.requestPermission() : handle.queryPermission()
@@ -19,7 +24,7 @@ export async function mayReopen({ handles }: Upload, { asks }: { asks: boolean }
   return true
 }
 
-/** Gives these items their files, as far as the handles reach them. */
+/** Reattaches files to the `lost` items, wherever the upload's handles can still reach them. */
 export async function reopen({ handles, items }: Upload, lost: readonly UploadItem[]) {
   const found: UploadItem[] = []
   for (const path of new Set(lost.map((item) => item.path))) {

@@ -1,19 +1,20 @@
 /**
- * Keeps the lists of unfinished uploads in IndexedDB, so that the page knows after a reload what is missing. It keeps
- * names, sizes and handles, but no contents. If the browser refuses to store them, uploads work without the journal.
+ * Journals unfinished uploads in IndexedDB, so that the page knows what is missing after a reload.
+ * It stores names, sizes and handles, but no file contents. If the browser denies storage, uploads
+ * still work without the journal.
  */
 import type { Upload } from './upload'
 
 const STORE = 'unfinished'
-/** While an upload runs, its progress is saved at most this often. */
+/** Minimum interval between saves of a running upload's progress. */
 const SAVE_MS = 500
-/** A long list is saved less often, because that blocks the page. */
+/** Save interval per item. Large uploads are saved less often, because saving blocks the page. */
 const SAVE_MS_PER_ITEM = 0.2
 
-/** The sender, and an id that begins with the time. */
+/** Key of a journal record: the sender, and an id that starts with a timestamp. */
 type Key = [sender: string, id: string]
 
-/** The place of one upload in the journal. Only one tab has it at a time. */
+/** The journal record of one upload. A lock ensures that only one tab owns it at a time. */
 export class JournalEntry {
   readonly #key: Key
   readonly #upload: Upload
@@ -27,6 +28,7 @@ export class JournalEntry {
     this.#unlock = unlock
   }
 
+  /** Creates, locks and saves the journal record for a new upload. */
   static create(sender: string, upload: Upload): JournalEntry {
     const key: Key = [sender, `${Date.now()} ${Math.random()}`]
     const locked = lock(key)
@@ -35,6 +37,10 @@ export class JournalEntry {
     return entry
   }
 
+  /**
+   * Starts saving the upload's current state, without its `File` objects. Does nothing after
+   * {@link remove}.
+   */
   save(): void {
     clearTimeout(this.#timer)
     this.#timer = undefined
@@ -43,18 +49,23 @@ export class JournalEntry {
     void transact('readwrite', (store) => store.put({ ...this.#upload, items }, this.#key))
   }
 
+  /** Schedules a save, unless one is already scheduled. */
   saveSoon(): void {
     const delayMs = Math.max(SAVE_MS, this.#upload.items.length * SAVE_MS_PER_ITEM)
     this.#timer ??= setTimeout(() => this.save(), delayMs)
   }
 
+  /** Deletes the record from the journal and releases its lock. */
   remove(): void {
     this.#isRemoved = true
     void transact('readwrite', (store) => store.delete(this.#key)).then(this.#unlock)
   }
 }
 
-/** Reports each unfinished upload of a sender. One that runs in another tab is reported when that tab is closed. */
+/**
+ * Calls `onFound` for each of a sender's unfinished uploads. An upload that another tab owns is
+ * reported once that tab closes.
+ */
 export async function findUnfinished(
   sender: string,
   onFound: (upload: Upload, entry: JournalEntry) => void,
@@ -70,7 +81,10 @@ export async function findUnfinished(
   for (const key of keys) void take(key as Key)
 }
 
-/** Waits until no other tab has the entry. Pages without TLS have no locks, so there each tab shows the upload. */
+/**
+ * Acquires the cross-tab lock for a journal record, and returns a function that releases it. Web
+ * Locks are unavailable without TLS, in which case every tab shows the upload.
+ */
 function lock(key: Key): Promise<() => void> {
   return new Promise((resolve) => {
     const hold = () => new Promise<void>((unlock) => resolve(unlock))
@@ -82,14 +96,17 @@ function lock(key: Key): Promise<() => void> {
 let database: Promise<IDBDatabase> | undefined
 
 function openDatabase(): Promise<IDBDatabase> {
-  // Version 0.2.0 kept the handles of dropped files there.
+  // Delete the database in which version 0.2.0 stored the handles of dropped files.
   indexedDB.deleteDatabase('uploads')
   const opening = indexedDB.open('upload-journal', 1)
   opening.onupgradeneeded = () => opening.result.createObjectStore(STORE)
   return resultOf(opening)
 }
 
-/** Runs one request, in the order of the calls. Returns undefined if it fails. */
+/**
+ * Runs one IndexedDB request in its own transaction. Requests run in call order. Returns undefined
+ * on failure.
+ */
 async function transact<T>(
   mode: IDBTransactionMode,
   work: (store: IDBObjectStore) => IDBRequest<T>,
@@ -98,7 +115,7 @@ async function transact<T>(
     database ??= openDatabase()
     return await resultOf(work((await database).transaction(STORE, mode).objectStore(STORE)))
   } catch {
-    // Safari closes the databases of pages in the background.
+    // Reopen the database next time, because Safari closes the databases of background tabs.
     database = undefined
     return undefined
   }

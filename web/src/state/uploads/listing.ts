@@ -1,4 +1,7 @@
-/** Lists the files that a person has dropped or chosen. What can't be read is listed too. */
+/**
+ * Lists the files that the user has dropped or picked. Unreadable items are included, so that they
+ * can be reported.
+ */
 import { folderItem, itemOf, type UploadItem, unreadableItem } from './upload'
 
 export interface Drop {
@@ -8,7 +11,10 @@ export interface Drop {
 
 type WithHandle = DataTransferItem & { getAsFileSystemHandle?(): Promise<FileSystemHandle | null> }
 
-/** Must be called during the `drop` event, because the browser clears its data afterwards. */
+/**
+ * Extracts the entries and handles from a drop. Must be called during the `drop` event, because the
+ * browser clears the data afterwards.
+ */
 export function dropOf(data: DataTransfer | null): Drop {
   const items: WithHandle[] = [...(data?.items ?? [])].filter(({ kind }) => kind === 'file')
   const entries = items.flatMap((item) => {
@@ -19,6 +25,7 @@ export function dropOf(data: DataTransfer | null): Drop {
   return { entries, handles: handles.then((all) => all.flatMap((handle) => handle ?? [])) }
 }
 
+/** Lists all dropped files and folders recursively, with each folder before its contents. */
 export async function listDropped({ entries }: Drop): Promise<UploadItem[]> {
   const items: UploadItem[] = []
   for (const entry of entries) {
@@ -28,7 +35,10 @@ export async function listDropped({ entries }: Drop): Promise<UploadItem[]> {
   return items
 }
 
-/** React Aria's own walk ends at the first unreadable entry, and so loses the entries after it. */
+/**
+ * Appends an entry and its descendants to `items`. React Aria's own traversal isn't used because it
+ * stops at the first unreadable entry and loses the rest.
+ */
 async function collect(entry: FileSystemEntry, path: string, items: UploadItem[]): Promise<void> {
   try {
     if (entry.isFile) {
@@ -59,7 +69,10 @@ async function childrenOf(folder: FileSystemDirectoryEntry): Promise<FileSystemE
   }
 }
 
-/** Lists the files from a picker, with the folders that they are in. Browsers don't report empty folders here. */
+/**
+ * Lists the files from a file picker, along with their parent folders. Pickers don't report empty
+ * folders.
+ */
 export function listChosen(files: Iterable<File>): UploadItem[] {
   const items: UploadItem[] = []
   const folders = new Set<string>()

@@ -1,18 +1,21 @@
-/** What the list of transfers shows about an upload. */
+/** Summarizes an upload for the transfer panel. */
 import { groupBy, isAtHand, type Upload, type UploadItem } from './upload'
 
-/** `offline` continues by itself. `exists` and `incomplete` wait for the person. */
+/**
+ * State of a transfer. `offline` resumes automatically, while `exists` (a name conflict) and
+ * `incomplete` wait for the user.
+ */
 export type TransferState = 'running' | 'paused' | 'offline' | 'exists' | 'incomplete' | 'done'
 
-/** The items that have not arrived for one reason. */
+/** A group of items that failed to upload for the same reason. */
 export interface MissingItems {
   readonly reason: string
-  /** Those of folders end with a slash. */
+  /** Paths of the items. Folder paths end with a slash. */
   readonly paths: readonly string[]
 }
 
 export interface Progress {
-  /** A folder that could not be listed counts as one file. */
+  /** Total number of files. A folder that could not be listed counts as one file. */
   readonly files: number
   readonly doneFiles: number
   readonly bytes: number
@@ -21,7 +24,11 @@ export interface Progress {
 
 const INTERRUPTED = 'The page was closed or reloaded, and the browser has lost access to the files.'
 
-/** @param partial the bytes that were sent of unfinished items */
+/**
+ * Counts an upload's total and completed files and bytes.
+ *
+ * @param partial the number of bytes sent so far for each unfinished item
+ */
 export function progressOf({ items }: Upload, partial: ReadonlyMap<UploadItem, number>): Progress {
   const progress = { files: 0, doneFiles: 0, bytes: 0, sentBytes: 0 }
   for (const item of items) {
@@ -36,7 +43,11 @@ export function progressOf({ items }: Upload, partial: ReadonlyMap<UploadItem, n
   return progress
 }
 
-/** @param stoppedBy why the items that were not tried are missing */
+/**
+ * Returns the items that were not uploaded, grouped by reason.
+ *
+ * @param stoppedBy the reason to give for items that were never attempted
+ */
 export function missingOf({ items }: Upload, stoppedBy: string): MissingItems[] {
   const missing = items.filter(({ isDone }) => !isDone)
   const reasonOf = (item: UploadItem) => item.problem ?? (isAtHand(item) ? stoppedBy : INTERRUPTED)

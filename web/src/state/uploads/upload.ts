@@ -1,69 +1,95 @@
-/** An upload is the list of everything that a person has dropped or chosen. It is complete when each item is done. */
+/**
+ * The data model of an upload: the list of everything that the user dropped or picked. An upload is
+ * complete when all of its items are done.
+ */
 
 export interface UploadItem {
-  /** Relative to the folder of the upload, with slashes. */
+  /** Slash-separated path, relative to the upload's destination folder. */
   readonly path: string
-  /** `unlisted` is a folder whose entries the browser could not read. */
+  /** Type of the item. `unlisted` is a folder whose entries the browser could not read. */
   readonly kind: 'file' | 'folder' | 'unlisted'
   sizeBytes: number
   /** When the file was last modified, in milliseconds since the epoch. */
   modifiedMs: number
-  /** True once the node has confirmed the item. */
+  /** True once the node has confirmed that the item is stored. */
   isDone?: boolean
-  /** Replaces `path` in the drive, if the person wants to keep two files with the same name. */
+  /**
+   * Path to use in the drive instead of `path`, if the user chose to keep both files after a name
+   * conflict.
+   */
   newPath?: string
-  /** The version of the other file that had this name at the last attempt. */
+  /** Version of the existing file that had the same name during the last attempt. */
   conflictVersion?: number
-  /** The version that the person has agreed to replace. A newer one is another conflict. */
+  /**
+   * Version of the existing file that the user agreed to replace. A newer version causes another
+   * conflict.
+   */
   replacedVersion?: number
-  /** Undefined if the page can't read the file, for example after a reload. */
+  /** The file to upload. Undefined if the page can't read it, for example after a reload. */
   file?: File
-  /** Why the last attempt failed, as a sentence for the person. */
+  /** User-facing message that explains why the last attempt failed. */
   problem?: string
 }
 
 export interface Upload {
   readonly name: string
-  /** Whether it is one folder, and not loose files. */
+  /** True if the upload is a single folder rather than individual files. */
   readonly isFolder: boolean
-  /** The folder of the drive that it goes to. */
+  /** Destination folder in the drive. */
   readonly folder: string
-  /** Each folder comes before its entries. */
+  /** The files and folders to upload. Each folder comes before its contents. */
   items: UploadItem[]
-  /** Give access to the dropped files after a reload. Only Chromium has them, and only for drops. */
+  /**
+   * Handles for reopening the files after a reload. Only Chromium provides them, and only for drag
+   * and drop.
+   */
   handles: readonly FileSystemHandle[]
 }
 
 export const UNREADABLE = 'Changed, removed or unreadable on this device.'
 
+/** Creates the upload item for a file. */
 export function itemOf(path: string, file: File): UploadItem {
   return { path, kind: 'file', sizeBytes: file.size, modifiedMs: file.lastModified, file }
 }
 
+/** Creates the upload item for a folder. */
 export function folderItem(path: string): UploadItem {
   return { path, kind: 'folder', sizeBytes: 0, modifiedMs: 0 }
 }
 
+/**
+ * Creates the upload item for a file or folder that the browser could not read, already marked as
+ * failed.
+ */
 export function unreadableItem(path: string, kind: 'file' | 'unlisted'): UploadItem {
   return { path, kind, sizeBytes: 0, modifiedMs: 0, problem: UNREADABLE }
 }
 
-/** Whether the page has what it needs to send the item. */
+/**
+ * Returns whether an item can be sent now, because it is a folder or the page has access to its
+ * file.
+ */
 export function isAtHand({ kind, file }: UploadItem): boolean {
   return kind === 'folder' || file !== undefined
 }
 
-/** Equal for two listings of the same, unchanged file. */
+/**
+ * Returns a key that identifies an unchanged file across listings, made of its size, modification
+ * time and path.
+ */
 export function identityOf({ path, sizeBytes, modifiedMs }: UploadItem): string {
   return `${sizeBytes} ${modifiedMs} ${path}`
 }
 
 /**
- * Gives the missing items their files from a second listing. A file that has changed since the first listing is taken
- * as it is now, but only from the same source: another memory card has other photos with the same names.
+ * Attaches files from a second listing to the matching upload items. A file that has changed since
+ * the first listing is accepted only if both listings come from the same source, because a
+ * different memory card has different photos with the same names.
  *
- * @param options.isSameSource @default whether any file is in both listings
- * @returns the items of the second listing that match none of the first
+ * @param options.isSameSource whether both listings are known to come from the same source @default
+ *   whether any file is in both listings
+ * @returns the items of the second listing that match no item of the first
  */
 export function attachFiles(
   items: readonly UploadItem[],
@@ -85,7 +111,8 @@ export function attachFiles(
       Object.assign(item, { file, sizeBytes, modifiedMs, problem: undefined })
     }
   }
-  // Loose files may have the same name, and phones give a photo a new time whenever it is chosen.
+  // Individual files can share a name, and phones give a photo a new timestamp every time it is
+  // picked.
   const byPath = groupBy(items, ({ path }) => path)
   match(identityOf, () => true)
   match(
@@ -101,14 +128,16 @@ export function attachFiles(
   return [...rest]
 }
 
-/** Appends items. A folder that was unlisted is replaced if it is among them. */
+/**
+ * Appends items to an upload. An unlisted folder is replaced if the new items include that folder.
+ */
 export function addItems(upload: Upload, added: readonly UploadItem[]): void {
   const folders = new Set(added.flatMap(({ kind, path }) => (kind === 'folder' ? path : [])))
   const kept = upload.items.filter(({ kind, path }) => kind !== 'unlisted' || !folders.has(path))
   upload.items = [...kept, ...added]
 }
 
-/** Like `Map.groupBy`, which older browsers don't have. */
+/** Groups values by key. Stands in for `Map.groupBy`, which older browsers don't support. */
 export function groupBy<T>(values: Iterable<T>, keyOf: (value: T) => string): Map<string, T[]> {
   const groups = new Map<string, T[]>()
   for (const value of values) {
