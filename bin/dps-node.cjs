@@ -6,8 +6,8 @@
 const [major, minor] = process.versions.node.split('.').map(Number)
 if (major < 20 || (major === 20 && minor < 19)) {
   process.stderr.write(
-    `error: dps-node needs Node.js 20.19 or newer, this is ${process.versions.node}\n` +
-      'hint: install a newer one: https://nodejs.org\n',
+    `error: dps-node needs Node.js 20.19 or newer, but this is ${process.versions.node}\n` +
+      'hint: install a newer version: https://nodejs.org\n',
   )
   process.exit(1)
 }
@@ -37,7 +37,7 @@ try {
   const isMissing = ['ENOENT', 'MODULE_NOT_FOUND'].includes(error?.code)
   process.stderr.write(
     isMissing
-      ? `error: ${error.message.split('\n')[0]}\nhint: in a clone, build first: npm run build\n`
+      ? `error: ${error.message.split('\n')[0]}\nhint: if this is a git clone, build it first: npm run build\n`
       : `error: ${error?.stack ?? error}\n`,
   )
   process.exit(1)

@@ -53,13 +53,13 @@ export function formOfNewMachine({ program, executable }: CommandForm): CommandF
 export function howToGetProgram({ executable }: CommandForm): [text: string, command: string] {
   if (executable === undefined) {
     return [
-      'if dps-node is not there yet, copy it as one file, which a clone on the same system builds',
+      'if that machine does not have dps-node yet, copy the executable to it, which you can build in a git clone on the same platform',
       'npm run package',
     ]
   }
   const { path, system } = executable
   return [
-    `dps-node is one file; if that machine runs ${system} too, copy it there`,
+    `dps-node is a single file; if that machine also runs ${system}, copy it there`,
     `scp "${path}" HOST:dps-node${path.endsWith('.exe') ? '.exe' : ''}`,
   ]
 }

@@ -117,7 +117,7 @@ export class Deadline {
  * @param what the prefix of the error message
  */
 export function noAnswer(what: string, ms: number): DpsError {
-  return new DpsError('DEADLINE_EXCEEDED', `${what}: no answer in ${ms} ms`)
+  return new DpsError('DEADLINE_EXCEEDED', `${what}: no response within ${ms} ms`)
 }
 
 /**

@@ -43,7 +43,7 @@ export async function readDiskList(
 ): Promise<{ disks: ListedDisk[] | undefined; repair: MirroredContent<unknown>['repair'] }> {
   const { value, isCorrupt, repair } = await file.read()
   const hint = () =>
-    `set it aside with: ${file.setAsideCommand()}; then add each disk again, which keeps its files: dps-node disk add DIR`
+    `set it aside with: ${file.setAsideCommand()}; then add each disk again (its files are kept): dps-node disk add DIR`
   if (isCorrupt) throw file.corruptError(hint())
   if (value !== undefined && value.format !== FORMAT) throw otherFormat(file.path, value, hint())
   return { disks: value?.disks, repair }

@@ -229,10 +229,10 @@ export function toDpsError(thrown: unknown): DpsError {
     }
     const errno = (thrown as NodeJS.ErrnoException).code
     if (errno === 'ERR_DLOPEN_FAILED') {
-      const what = `a compiled module doesn't load on ${process.platform}-${process.arch}`
+      const what = `can't load a native module on ${process.platform}-${process.arch}`
       return new DpsError('FAILED_PRECONDITION', `${what}: ${thrown.message}`, {
         cause: thrown,
-        hint: 'install dps-node on this machine; a copy from another system does not run',
+        hint: 'install dps-node on this machine; a copy from a different platform will not run',
       })
     }
     const code = errno === undefined ? undefined : CODE_OF_ERRNO[errno]

@@ -112,18 +112,18 @@ export function otherFormat(
   const writer = found.commit === undefined ? '' : ` (written by commit ${found.commit})`
   return new DpsError(
     'FAILED_PRECONDITION',
-    `${subject} has format ${format}${writer}, and this program reads only format ${FORMAT}; nothing in it was changed`,
+    `${subject} has format ${format}${writer}, but this program only reads format ${FORMAT}; nothing in it was changed`,
     { reason: 'OTHER_FORMAT', hint: hintFor(format, wayOut) },
   )
 }
 
 function hintFor(format: number, wayOut: WayOut | string): string {
-  if (format > FORMAT) return `install a newer version, which reads format ${format}`
+  if (format > FORMAT) return `install a newer version that supports format ${format}`
   if (typeof wayOut === 'string') return wayOut
   const build = `git checkout ${LAST_COMMITS[format]} && npm ci && npm run build`
   return [
     `${wayOut.goal} with the build that wrote it (see docs/how-to/recovery.md).`,
-    `For the last build of format ${format}, run in a new clone of the project:`,
+    `To use the last build that supports format ${format}, run this in a fresh clone of the project:`,
     `${build} && node bin/dps-node.cjs ${wayOut.args}`,
   ].join(' ')
 }
@@ -137,7 +137,7 @@ export function newerData(subject: string, level = 1): DpsError | undefined {
   return new DpsError(
     'FAILED_PRECONDITION',
     `${subject} needs a newer dps-node (feature level ${level}, not ${FEATURE_LEVEL}); nothing in it was changed`,
-    { reason: 'OTHER_FORMAT', hint: 'install the newest version; see docs/how-to/update.md' },
+    { reason: 'OTHER_FORMAT', hint: 'install the latest version; see docs/how-to/update.md' },
   )
 }
 
@@ -175,7 +175,10 @@ export function checkVersionFile(
   if (stamp === undefined || stamp.format === FORMAT) return stamp?.level ?? 1
   const flag = `--data-dir ${shellWord(dataDir)}`
   const wayOut = isDevice
-    ? { goal: 'join again in a new data directory. First sync', args: `sync run ${flag}` }
-    : { goal: 'put its files into a new data directory. Get them', args: `get / -o OUT ${flag}` }
+    ? { goal: 'join again with a new data directory. Before that, sync', args: `sync run ${flag}` }
+    : {
+        goal: 'copy its files to a new data directory. Download them',
+        args: `get / -o OUT ${flag}`,
+      }
   throw otherFormat(dataDir, stamp, wayOut)
 }

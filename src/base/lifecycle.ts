@@ -59,7 +59,7 @@ export class Lifecycle {
     for (let part = this.#started.pop(); part !== undefined; part = this.#started.pop()) {
       const { serviceId } = part
       try {
-        await withDeadline(this.#stopTimeoutMs, `stop of ${serviceId}`, async () => part.stop?.())
+        await withDeadline(this.#stopTimeoutMs, `stopping ${serviceId}`, async () => part.stop?.())
       } catch (error) {
         errors.push(error)
       }

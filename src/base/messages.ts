@@ -19,7 +19,7 @@ export function decodeMessage<T>(what: string, decode: () => T): T {
   try {
     return decode()
   } catch (cause) {
-    throw new DpsError('INVALID_ARGUMENT', `${what}: it cannot be decoded`, { cause })
+    throw new DpsError('INVALID_ARGUMENT', `${what}: the message cannot be decoded`, { cause })
   }
 }
 

@@ -124,7 +124,7 @@ export class MirroredFile<T> {
 
   /** Creates the DATA_LOSS error to throw when {@link MirroredContent.isCorrupt} is true. */
   corruptError(hint: string): DpsError {
-    return new DpsError('DATA_LOSS', `${this.path} is corrupt, and has no intact copy`, { hint })
+    return new DpsError('DATA_LOSS', `${this.path} is damaged and has no intact copy`, { hint })
   }
 
   /**

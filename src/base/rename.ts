@@ -159,7 +159,7 @@ function* moveByCopying(from: Buffer, to: Buffer, options: RenameOptions): Steps
     for (const original of originals) {
       options.checkSource?.(String(original.path))
       if (!isUnchanged(original))
-        throw new DpsError('ABORTED', `${original.path} has changed while it was being moved`)
+        throw new DpsError('ABORTED', `${original.path} changed while it was being moved`)
     }
     options.beforeRetry?.()
     yield* renameWithRetries(copy, to, options)

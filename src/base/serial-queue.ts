@@ -12,7 +12,9 @@ export class SerialQueue {
    */
   run<T>(task: () => Promise<T>): Promise<T> {
     if (this.#isClosed) {
-      return Promise.reject(new DpsError('UNAVAILABLE', 'this part of the node is closed'))
+      return Promise.reject(
+        new DpsError('UNAVAILABLE', 'this component of the node has been shut down'),
+      )
     }
     const result = this.#last.then(task)
     this.#last = result.then(ignore, ignore)

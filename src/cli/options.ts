@@ -60,10 +60,10 @@ export function wholeNumber(flag: string, min: number, max: number): (text: stri
  * @param what how the help text refers to the entry, such as "the file"
  */
 export function versionOption(what: string, flag = '--if-version'): Option {
-  const doc = `only if ${what} still has this version, which stat shows; 0: only if nothing is there`
+  const doc = `only if ${what} still has this version, as shown by stat; 0 means that it must not exist`
   return new Option(`${flag} <version>`, doc).argParser((text) => {
     if (/^\d{1,15}$/.test(text)) return Number(text)
-    throw badArgument(flag, text, 'the version that stat shows, or 0')
+    throw badArgument(flag, text, 'a version shown by stat, or 0')
   })
 }
 
@@ -87,7 +87,7 @@ export function sizeArgument(flag: string): (text: string) => number {
   return (text) => {
     const value = parseSize(text)
     if (value !== undefined) return value
-    throw badArgument(flag, text, 'bytes: a number, or a size like 256KiB')
+    throw badArgument(flag, text, 'a number of bytes, or a size like 256KiB')
   }
 }
 
@@ -98,16 +98,16 @@ export function nodeKindOptions(command: Command): Command {
   return command
     .option(
       '--witness',
-      'the node votes and stores no files: with it, 2 other nodes survive the loss of one',
+      'the node votes but stores no files, so that 2 other nodes can tolerate the loss of one',
     )
     .option(
       '--part-time',
-      'the node is a spare: it gets an extra copy of everything, and may be off at any time',
+      'the node is a spare: it keeps an extra copy of everything, and can go offline at any time',
     )
     .option('--full-time', 'the node is always on and stores files')
     .option(
       '--capacity <size>',
-      'the most that files of the cluster may use on the node; 0: no limit but its own',
+      "maximum space that the cluster's files may use on the node; 0 leaves only its own limit",
       sizeArgument('--capacity'),
     )
 }
@@ -190,7 +190,7 @@ export function removalOptions(command: Command): Command {
   return command
     .option(
       '--lost',
-      'the machine is lost or stolen: revoke everything that it issued or knows, and replace the keys of the cluster',
+      "the machine is lost or stolen: revoke everything that it issued or knows, and replace the cluster's keys",
     )
     .option('--keep-access', 'keep the tokens, links and S3 keys that its owner has created')
 }

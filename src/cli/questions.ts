@@ -103,7 +103,7 @@ export async function confirmLoss(
   { warning, force, hint }: { warning: string; force: boolean; hint: string },
 ): Promise<void> {
   if (force) context.noteAsIs(`warning: ${warning}`)
-  else if (!(await isConfirmed(context, `${warning}\ngo on?`))) {
+  else if (!(await isConfirmed(context, `${warning}\ncontinue?`))) {
     throw new DpsError('FAILED_PRECONDITION', warning, { hint: `nothing was changed; ${hint}` })
   }
 }

@@ -29,7 +29,7 @@ import { onlyReads } from './program/reading.js'
 import { pathOf } from './program/unknown-command.js'
 
 /** The abort reason used when the reader of stdout closes the pipe. */
-const READER_GONE = new DpsError('CANCELLED', 'the reader of the output has gone')
+const READER_GONE = new DpsError('CANCELLED', 'the output pipe was closed')
 
 /**
  * Matches the commands that skip the check of the data directory's format, because they don't use
@@ -209,13 +209,13 @@ function remoteOf(url: string | undefined, env: NodeJS.ProcessEnv): RemoteNode |
   if (!url) return undefined
   if (!isNodeUrl(url))
     throw usageError(
-      `'${url}' is not the address of a node`,
+      `'${url}' is not a valid node address`,
       'for example: https://192.168.1.5:4180',
     )
   const { DPS_TOKEN: token, DPS_CA: ca, DPS_SHARED_KEY: sharedKey } = env
   if (!token) {
     throw usageError(
-      'a node on another machine needs a token in DPS_TOKEN',
+      'connecting to a remote node requires a token in DPS_TOKEN',
       'create one there with: dps-node token create',
     )
   }
@@ -247,6 +247,7 @@ function describe(thrown: unknown): DpsError {
   const error = toDpsError(thrown)
   if (error.code !== 'INTERNAL' || thrown instanceof DpsError) return error
   const hint = 'this is a bug: run again with --log-level debug and report it'
-  const message = thrown instanceof AssertionError ? thrown.message : `unexpected: ${error.message}`
+  const message =
+    thrown instanceof AssertionError ? thrown.message : `unexpected error: ${error.message}`
   return new DpsError('INTERNAL', message, { hint, cause: thrown })
 }

@@ -73,7 +73,7 @@ export async function* answersOf(
 
 /** Creates the error for a connection that closed in the middle of a response. */
 export function brokenOff(cause?: unknown): DpsError {
-  return connectionClosed('before its answer was complete', cause)
+  return connectionClosed('before the response was complete', cause)
 }
 
 /**

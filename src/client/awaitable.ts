@@ -28,7 +28,7 @@ export function awaitable<T>(messages: AsyncIterable<T>, method = ''): Answers<T
 
 async function collect<T>(messages: AsyncIterable<T>, method: string): Promise<T[]> {
   if (ENDLESS.includes(method)) {
-    throw new DpsError('INVALID_ARGUMENT', `${method} doesn't end by itself: use "for await"`)
+    throw new DpsError('INVALID_ARGUMENT', `${method} never finishes on its own: use "for await"`)
   }
   const all: T[] = []
   for await (const message of messages) all.push(message)

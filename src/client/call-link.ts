@@ -217,7 +217,7 @@ function errorOf(body: Buffer): DpsError {
 function unknownProtocol(): DpsError {
   return new DpsError(
     'UNAVAILABLE',
-    'the program at this address is not a dps-node of this version',
+    'the program at this address is not a compatible version of dps-node',
   )
 }
 

@@ -25,9 +25,9 @@ export async function checkCertificate(
   if (raw === undefined || createHash('sha256').update(raw).digest('hex') !== ca.toLowerCase()) {
     throw new DpsError(
       'UNAUTHENTICATED',
-      `the certificate of ${url} is not from the cluster that DPS_CA names`,
+      `the certificate of ${url} was not issued by the certificate authority in DPS_CA`,
       {
-        hint: 'compare the address with that of the machine on which the token was created; if the authority was replaced, ask an admin for the new fingerprint',
+        hint: 'check that this is the address of the machine where the token was created; if the authority was replaced, ask an admin for the new fingerprint',
       },
     )
   }
@@ -52,7 +52,7 @@ function authorityAt(
     const stop = () => socket.destroy(signal!.reason)
     signal?.addEventListener('abort', stop, { once: true })
     socket.setTimeout(TIMEOUT_MS, () => {
-      const what = `${address.host}:${address.port} does not answer`
+      const what = `${address.host}:${address.port} is not responding`
       socket.destroy(new DpsError('UNAVAILABLE', what))
     })
     socket.once('secureConnect', () => {

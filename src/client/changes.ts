@@ -58,7 +58,7 @@ export async function openChanges(
 ): Promise<DriveChanges> {
   const [, clusterId, index, epoch] = POSITION.exec(since ?? '') ?? []
   if (since !== undefined && clusterId === undefined)
-    throw new DpsError('INVALID_ARGUMENT', `${JSON.stringify(since)} is not a position`)
+    throw new DpsError('INVALID_ARGUMENT', `${JSON.stringify(since)} is not a valid position`)
   const request = since === undefined ? {} : { since: { clusterId, index: Number(index), epoch } }
   const pages = namespace.followChanges(request, { signal })[Symbol.asyncIterator]()
   if (since === undefined) {

@@ -459,7 +459,7 @@ export class ApiClient {
       const response = await this.#send({ ...request, ...(signal && { signal }) }, body)
       if (response.headers[REQUEST_ID_HEADER] === undefined) {
         response.destroy()
-        const what = `a web server answers at ${this.url} (HTTP ${response.statusCode}), but no node`
+        const what = `the server at ${this.url} is not a dps-node (HTTP ${response.statusCode})`
         throw new DpsError('UNAVAILABLE', what)
       }
       if (response.statusCode !== 200) throw await failureOf(response)
@@ -569,7 +569,10 @@ export class ApiClient {
     const { offset = 0, length, signal } = options
     for (const [name, bytes = 0] of Object.entries({ offset, length })) {
       if (!Number.isSafeInteger(bytes) || bytes < 0)
-        throw new DpsError('INVALID_ARGUMENT', `the ${name} ${bytes} is not a number of bytes`)
+        throw new DpsError(
+          'INVALID_ARGUMENT',
+          `the ${name} ${bytes} is not a valid number of bytes`,
+        )
     }
     const headers: Record<string, string> = { [ACCEPT_ERROR_HEADER]: 'accept' }
     if (cid !== undefined) headers['if-match'] = `"${cid}"`
@@ -600,7 +603,7 @@ export class ApiClient {
     }
     if (statusCode === 200 && (offset > 0 || bodyBytes > (length ?? bodyBytes))) {
       response.destroy()
-      const what = `a proxy at ${this.url} ignores ranges, so a part of a file can't be read`
+      const what = `a proxy at ${this.url} ignores range requests, so files can't be read partially`
       throw new DpsError('FAILED_PRECONDITION', what)
     }
     return {
@@ -613,7 +616,7 @@ export class ApiClient {
 
   #body(response: IncomingMessage, bodyBytes: number, signal?: AbortSignal): StreamPieces {
     const broken = (cause?: unknown) =>
-      signal?.aborted ? signal.reason : connectionClosed('before the content was complete', cause)
+      signal?.aborted ? signal.reason : connectionClosed('before the download was complete', cause)
     const pieces: StreamPieces = new StreamPieces(response, {
       closedError: broken,
       checkEnd: () => {
@@ -912,7 +915,7 @@ export class ApiClient {
   #explain(thrown: unknown): DpsError {
     const errno = thrown instanceof Error ? (thrown as NodeJS.ErrnoException).code : undefined
     if (errno === 'ECONNREFUSED') {
-      return new DpsError('UNAVAILABLE', `no node answers at ${this.url}`, {
+      return new DpsError('UNAVAILABLE', `no node is responding at ${this.url}`, {
         reason: 'NODE_UNREACHABLE',
         cause: thrown,
         hint: 'start one with: dps-node',
@@ -922,7 +925,7 @@ export class ApiClient {
       return connectionClosed('', thrown)
     }
     if (errno !== undefined && NO_WAY.has(errno)) {
-      return new DpsError('UNAVAILABLE', `${this.url} can't be reached (${errno})`, {
+      return new DpsError('UNAVAILABLE', `${this.url} is unreachable (${errno})`, {
         reason: 'NODE_UNREACHABLE',
         cause: thrown,
       })
@@ -930,14 +933,14 @@ export class ApiClient {
     if (errno !== undefined && /CERT|SIGNATURE|ERR_TLS/.test(errno)) {
       return new DpsError('UNAUTHENTICATED', `the certificate of ${this.url} is not trusted`, {
         cause: thrown,
-        hint: 'set DPS_CA to the value that is printed there with: dps-node token create',
+        hint: 'set DPS_CA to the value shown when you create a token there with: dps-node token create',
       })
     }
     const error = toDpsError(thrown)
     if (error.code !== 'UNAUTHENTICATED' || error.hint !== undefined) return error
-    return new DpsError('UNAUTHENTICATED', `the node at ${this.url} refuses the token`, {
+    return new DpsError('UNAUTHENTICATED', `the node at ${this.url} rejected the token`, {
       cause: thrown,
-      hint: 'take the token from api.json in the data directory of the running node, or create one there with: dps-node token create',
+      hint: "use the token from api.json in the running node's data directory, or create one there with: dps-node token create",
     })
   }
 }
@@ -956,8 +959,10 @@ async function failureOf(response: IncomingMessage): Promise<DpsError> {
   const what = `HTTP ${response.statusCode}: ${text.slice(0, 200)}`
   // A reverse proxy returns these statuses while the node behind it is restarting.
   if ([502, 503, 504].includes(response.statusCode!))
-    return new DpsError('UNAVAILABLE', `the node is away: ${what}`, { reason: 'NODE_UNREACHABLE' })
-  return new DpsError('INTERNAL', `the node answered with ${what}`)
+    return new DpsError('UNAVAILABLE', `the node is unreachable: ${what}`, {
+      reason: 'NODE_UNREACHABLE',
+    })
+  return new DpsError('INTERNAL', `the node responded with ${what}`)
 }
 
 function isFailure(value: unknown): value is { error: unknown } {

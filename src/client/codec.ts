@@ -233,7 +233,7 @@ export function errorFromConnect(json: unknown): DpsError {
   const { reason, hint, exitCode } = info as { reason: string; hint: string; exitCode: number }
   return new DpsError(
     name === 'OUT_OF_RANGE' ? 'INVALID_ARGUMENT' : isErrorCode(name) ? name : 'INTERNAL',
-    String(message ?? 'the node answered with an error that has no message'),
+    String(message ?? 'the node returned an error without a message'),
     {
       reason: errorReasonOf(reason),
       ...(hint !== '' && { hint }),

@@ -25,7 +25,8 @@ export async function openLocal(given: string | URL) {
         name,
         folder: { path: await realpath(path), dev: `${stats.dev}`, ino: `${stats.ino}` },
       }
-    if (!stats.isFile()) throw new DpsError('INVALID_ARGUMENT', `${path} is no file or folder`)
+    if (!stats.isFile())
+      throw new DpsError('INVALID_ARGUMENT', `${path} is not a regular file or a folder`)
     // Windows has no permission bits.
     const mode = process.platform !== 'win32' && { mode: Number(stats.mode) & 0o777 }
     return {
@@ -53,8 +54,8 @@ export async function saveStream(
   await saveFile(path, { force }, async (temporary) => {
     const former = statOf(path)
     if (!force && former !== undefined) {
-      const hint = 'replace it with the option `force`'
-      throw new DpsError('ALREADY_EXISTS', `${path} exists`, { hint })
+      const hint = 'overwrite it with the option `force`'
+      throw new DpsError('ALREADY_EXISTS', `${path} already exists`, { hint })
     }
     // Keep the permissions of the file being replaced, so that a private file stays private.
     const file = await open(

@@ -91,7 +91,7 @@ function ofStream(stream: AsyncIterable<unknown> | Iterable<unknown>): OpenedByt
   const isRead = isOfNode ? hasFlowed(stream) : Readable.isDisturbed(stream as Readable)
   // Uploading a consumed stream would replace the file with an empty or truncated one.
   if (isRead || taken.has(stream))
-    throw new DpsError('INVALID_ARGUMENT', 'the stream was read already')
+    throw new DpsError('INVALID_ARGUMENT', 'the stream has already been read')
   if ('next' in stream || 'pipe' in stream) taken.add(stream)
   // Until the first read, a stream with a `data` listener would lose data, and an unhandled error
   // would crash the process. The loop below rethrows such an error.

@@ -72,12 +72,12 @@ export async function outcomeOf<Event extends PublishEvent | PutEvent>(
   }
   if (summary === undefined) throw brokenOff()
   if (summary.failed > 0) {
-    const what = `all was stored but ${plural(summary.failed, 'entry', 'entries')}: ${problem}`
+    const what = `everything was stored except ${plural(summary.failed, 'entry', 'entries')}: ${problem}`
     throw new DpsError('FAILED_PRECONDITION', what)
   }
   if (changed !== undefined) {
     throw new DpsError('FAILED_PRECONDITION', `the folder was stored, but ${changed}`, {
-      hint: 'store it again when no program writes to it',
+      hint: 'store it again when no program is writing to it',
     })
   }
   onProgress?.({ doneBytes: summary.sizeBytes, totalBytes: summary.sizeBytes })

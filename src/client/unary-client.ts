@@ -108,7 +108,7 @@ export class UnaryClient {
         const silentMs = call.link?.heardAtMs ? uptimeMs() - call.link.heardAtMs : Infinity
         const leftMs = timeoutMs! + GRACE_MS - silentMs
         if (leftMs > 0) timer = setTimeout(onDeadline, leftMs)
-        else stopWaiting(new DpsError('DEADLINE_EXCEEDED', `not done within ${timeoutMs} ms`))
+        else stopWaiting(new DpsError('DEADLINE_EXCEEDED', `timed out after ${timeoutMs} ms`))
       }
       let timer = timeoutMs === undefined ? undefined : setTimeout(onDeadline, timeoutMs + GRACE_MS)
       signal?.addEventListener('abort', onAbort, { once: true })

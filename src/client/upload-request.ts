@@ -135,6 +135,6 @@ export class UploadRequest {
 
 /** Creates the error for an upload whose node has not responded within the idle timeout. */
 export function silentNode(): DpsError {
-  const message = `the node has not answered for ${UPLOAD_SILENCE_MS / 1000} seconds`
+  const message = `the node has not responded for ${UPLOAD_SILENCE_MS / 1000} seconds`
   return new DpsError('UNAVAILABLE', message, { reason: 'NODE_UNREACHABLE' })
 }

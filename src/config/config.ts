@@ -99,7 +99,8 @@ export interface LoadedSettings {
 export function dataDirOf(options: Pick<LoadOptions, 'dataDir' | 'env'> = {}): string {
   const env = options.env ?? process.env
   const path = options.dataDir ?? (env.DPS_PATH || join(homedir(), '.dps'))
-  if (path === '') throw new DpsError('INVALID_ARGUMENT', 'the data directory is an empty path')
+  if (path === '')
+    throw new DpsError('INVALID_ARGUMENT', "the path of the data directory can't be empty")
   return resolve(
     ['~', '~/', `~${sep}`].includes(path.slice(0, 2)) ? join(homedir(), path.slice(1)) : path,
   )
@@ -288,7 +289,7 @@ export async function parseConfigFile(
     const { line, column } = error as { line?: number; column?: number }
     const what = (error as Error).message.split('\n')[0]!.replace(/^Invalid TOML document: /, '')
     const where = line === undefined ? path : `${path}:${line}:${column}`
-    const message = `${where}: not valid TOML: ${what}`
+    const message = `${where}: invalid TOML: ${what}`
     onProblem(new DpsError('INVALID_ARGUMENT', message, { cause: error }))
     return values
   }
@@ -436,9 +437,9 @@ export function formatSetting(key: string, value: unknown): string {
  */
 export function defaultConfigFile(): string {
   const lines = [
-    '# Settings of this dps-node. Lines that are commented out show the defaults.',
-    '# Flags win over the environment (DPS_<SECTION>_<KEY>), which wins over this file.',
-    '# Check it with: dps-node config check',
+    '# Settings for dps-node. Commented-out lines show the defaults.',
+    '# Flags override environment variables (DPS_<SECTION>_<KEY>), which override this file.',
+    '# Check this file with: dps-node config check',
   ]
   let section = ''
   for (const row of SETTING_ROWS) {

@@ -33,9 +33,9 @@ export async function lostSettingsError(
   if (ignoresEdits && text !== '' && endsWithLine) return undefined
   if (isDeepStrictEqual(await parseConfigFile(text, path, () => {}), copy.values)) return undefined
   const remove = `${process.platform === 'win32' ? 'del' : 'rm'} ${shellWord(`${path}.copy`)}`
-  const what = `${path} is corrupt or was deleted: settings that it had before are missing`
+  const what = `${path} is corrupt or was deleted: some of its previous settings are missing`
   return new DpsError('DATA_LOSS', what, {
-    hint: `restore them with: ${restoreCommand(path)}; if you removed them on purpose: ${remove}`,
+    hint: `restore them with: ${restoreCommand(path)}; if you removed them on purpose, run: ${remove}`,
   })
 }
 

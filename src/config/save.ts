@@ -33,7 +33,7 @@ export function saveSetting(dataDir: string, key: string, value: unknown): Promi
     const written = (await parseConfigFile(after, path)).get(key)
     if (JSON.stringify(written) !== JSON.stringify(value)) {
       throw new DpsError('INTERNAL', `${path}: ${key} can't be set without changing other lines`, {
-        hint: 'edit the file by hand, then: dps-node config check',
+        hint: 'edit the file by hand, then run: dps-node config check',
       })
     }
     const temporary = `${path}.${process.pid}.tmp`

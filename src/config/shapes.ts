@@ -131,7 +131,10 @@ export function size(limits: {
   const ofWord = limits.minBytes === 0 ? -1 : 0
   const fromText = (text: string) => (text === limits.word ? ofWord : check(parseSize(text)))
   const upTo = limits.maxBytes === undefined ? '' : ` to ${formatSize(limits.maxBytes)}`
-  const from = limits.minBytes === 0 ? '' : ` from ${formatSize(limits.minBytes)}${upTo}`
+  const from =
+    limits.minBytes === 0
+      ? ''
+      : ` ${upTo === '' ? 'of at least' : 'from'} ${formatSize(limits.minBytes)}${upTo}`
   const examples = ['256KiB', '512MiB', '10GB'].filter(fromText).slice(0, 2)
   return {
     accepts: `a size${from} (${examples.join(', ')})${limits.word === undefined ? '' : ` or "${limits.word}"`}`,
@@ -156,7 +159,7 @@ export function duration(limits: { word?: string; minMs: number; maxMs?: number 
     return ms !== undefined && ms >= limits.minMs && ms <= max ? ms : undefined
   }
   const upTo = limits.maxMs === undefined ? '' : ` to ${formatDuration(limits.maxMs)}`
-  const from = ` from ${formatDuration(limits.minMs)}${upTo}`
+  const from = ` ${upTo === '' ? 'of at least' : 'from'} ${formatDuration(limits.minMs)}${upTo}`
   return {
     accepts: `a duration${from} (30s, 1h, 7d)${limits.word === undefined ? '' : ` or "${limits.word}"`}`,
     fromText,
@@ -185,33 +188,33 @@ export const text = {
   hostPort: textShape('HOST:PORT, like 127.0.0.1:4180 or [::1]:4180', (value) => {
     return splitHostPort(value) !== undefined
   }),
-  hostPortOrNone: textShape('HOST:PORT, like 0.0.0.0:9000, or nothing', (value) => {
+  hostPortOrNone: textShape('HOST:PORT, like 0.0.0.0:9000, or empty', (value) => {
     return value === '' || splitHostPort(value) !== undefined
   }),
   token: secret(
-    textShape('a token like dpsjoin1…, or nothing', (value) =>
+    textShape('a token like dpsjoin1…, or empty', (value) =>
       /^(dpsjoin1[1-9A-HJ-NP-Za-km-z]+\s*)?$/.test(value),
     ),
   ),
-  password: secret(textShape('any text, or nothing', () => true)),
-  any: textShape('any text, or nothing', () => true),
-  path: textShape('the path of a file, or nothing', () => true),
-  host: textShape('host names without port, like node1.lan', isHost),
+  password: secret(textShape('any text, or empty', () => true)),
+  any: textShape('any text, or empty', () => true),
+  path: textShape('a file path, or empty', () => true),
+  host: textShape('host names without a port, like node1.lan', isHost),
   network: textShape('IP addresses, ranges like 172.18.0.0/16, or "private"', isNetwork),
   publicUrl: textShape(
-    'an address without a path, like https://drive.example.org, or nothing',
+    'a URL without a path, like https://drive.example.org, or empty',
     (value) => {
       const url = URL.parse(value)
       return value === '' || (/^https?:\/\//.test(value) && url?.href === `${url?.origin}/`)
     },
   ),
   url: secret(
-    textShape('an address like https://example.org/alerts, or nothing', (value) => {
+    textShape('a URL like https://example.org/alerts, or empty', (value) => {
       return value === '' || isHttpUrl(value)
     }),
   ),
   issuer: textShape(
-    'an address like https://login.example.org, or nothing; http only for this machine',
+    'a URL like https://login.example.org, or empty; http is allowed only for localhost',
     (value) => {
       if (value === '') return true
       if (!URL.canParse(value)) return false
@@ -220,25 +223,25 @@ export const text = {
     },
   ),
   key: secret(
-    textShape('64 hexadecimal digits, or nothing', (value) => /^([\da-f]{64})?$/i.test(value)),
+    textShape('64 hexadecimal digits, or empty', (value) => /^([\da-f]{64})?$/i.test(value)),
   ),
-  accessKey: textShape('3 to 128 letters, digits, ".", "_", "@" and "-", or nothing', (value) =>
+  accessKey: textShape('3 to 128 letters, digits, ".", "_", "@" and "-", or empty', (value) =>
     /^([\w.@-]{3,128})?$/.test(value),
   ),
   secretKey: secret(
-    textShape('at least 8 characters in one line, or nothing', (value) => /^(.{8,})?$/.test(value)),
+    textShape('at least 8 characters on one line, or empty', (value) => /^(.{8,})?$/.test(value)),
   ),
   bucket: textShape('names with 3 to 63 lower-case letters, digits, "." and "-"', (value) =>
     /^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$/.test(value),
   ),
-  claim: textShape('the name of a field, like email', (value) => /^[\w:./-]+$/.test(value)),
+  claim: textShape('a claim name, like email', (value) => /^[\w:./-]+$/.test(value)),
   mail: textShape(
-    'an address like mira@example.org, or nothing',
+    'an email address like mira@example.org, or empty',
     (value) => value === '' || isMailAddress(value),
   ),
   mailServer: secret(
     textShape(
-      'an address like smtps://name:password@mail.example.org, or nothing',
+      'a URL like smtps://name:password@mail.example.org, or empty',
       (value) => value === '' || isMailServer(value),
     ),
   ),

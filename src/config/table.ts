@@ -93,27 +93,27 @@ const TABLE: Table = {
   node: {
     name: {
       key: 'node.name',
-      doc: 'Name of this node; commands accept it in place of the peer id.',
+      doc: 'Name of this node. Commands accept it in place of the peer id.',
       fallback: '',
       shape: text.name(
-        'a host-like name: letters, digits, "-", "_" and ".", at most 63; empty: the host name',
+        'up to 63 letters, digits, "-", "_" and "."; if empty, the host name is used',
       ),
     },
     zone: {
       key: 'node.zone',
-      doc: 'Failure zone (rack, building, site). Copies are spread over zones.',
+      doc: 'Failure zone of this node, such as a rack, building or site. Copies are spread across zones.',
       fallback: '',
-      shape: text.name('letters, digits, "-", "_" and ".", at most 63; empty: none'),
+      shape: text.name('up to 63 letters, digits, "-", "_" and ".", or empty for no zone'),
     },
     mode: {
       key: 'node.mode',
-      doc: 'Who can find what is stored here. local_only: nobody, because the node has no network. cluster_only: members of the cluster. hybrid and cloud: everyone who knows the CID of something public. cloud also finds the public address of the node, and does not search the local network for peers.',
+      doc: 'Who can find the data stored on this node. local_only: nobody, because networking is disabled. cluster_only: only cluster members. hybrid and cloud: anyone who knows the CID of a public file. In cloud mode, the node also detects its public address, and does not discover peers on the local network.',
       fallback: 'hybrid',
       shape: choice(['local_only', 'cluster_only', 'hybrid', 'cloud']),
     },
     memoryBytes: {
       key: 'node.memory',
-      doc: 'Memory budget: the sizes of caches and buffers, and the number of calls at once, follow it. A size also limits the JavaScript heap. auto: half of the machine’s memory, but at most 1536MiB and the limit of the container or service.',
+      doc: 'Memory budget, which determines the size of caches and buffers and the number of concurrent requests. An explicit size also limits the JavaScript heap. auto uses half of the machine’s memory, capped at 1536MiB and at the limit of the container or service.',
       fallback: 0,
       shape: size({ word: 'auto', minBytes: MEMORY_BYTES_MIN }),
     },
@@ -121,55 +121,55 @@ const TABLE: Table = {
   network: {
     listen: {
       key: 'network.listen',
-      doc: 'Addresses to listen on; port 0 takes a free one. If unset, the local network and members can also connect over IPv6 (except in the mode cloud). With an address like /ip4/0.0.0.0/udp/4101/quic-v1, the node also speaks QUIC.',
+      doc: 'Addresses to listen on for peers. Port 0 picks a free port. If this is not set, cluster members and the local network can also connect over IPv6 (except in cloud mode). Add an address like /ip4/0.0.0.0/udp/4101/quic-v1 to enable QUIC.',
       fallback: ['/ip4/0.0.0.0/tcp/4101'],
       shape: list(text.multiaddr('/ip4/0.0.0.0/tcp/4101')),
     },
     announce: {
       key: 'network.announce',
-      doc: 'Addresses that peers are told instead of those above (behind NAT, in containers).',
+      doc: 'Addresses to advertise to peers instead of the listen addresses, for example behind NAT or in a container.',
       fallback: [],
       shape: list(text.multiaddr('/dns4/node1.example.org/tcp/4101')),
     },
     bootstrap: {
       key: 'network.bootstrap',
-      doc: 'Peers through which the node joins the swarm. It never stops trying to reach them.',
+      doc: 'Peers to connect to in order to join the swarm. The node keeps retrying them indefinitely.',
       fallback: [],
       shape: list(text.multiaddr('/ip4/192.168.1.5/tcp/4101/p2p/12D3KooW…')),
     },
     mdns: {
       key: 'network.mdns',
-      doc: 'Find peers on the local network with multicast DNS.',
+      doc: 'Discover peers on the local network using multicast DNS.',
       fallback: true,
       shape: boolean,
     },
     upnp: {
       key: 'network.upnp',
-      doc: 'In the mode cloud, ask the router with UPnP to forward the ports of this node. Not used if network.announce is set.',
+      doc: 'In cloud mode, use UPnP to ask the router to forward this node’s ports. Ignored if network.announce is set.',
       fallback: true,
       shape: boolean,
     },
     maxConnections: {
       key: 'network.max_connections',
-      doc: 'Largest number of connections. Beyond it, the least useful one is closed; members of the cluster can always connect.',
+      doc: 'Maximum number of connections. When it is exceeded, the least useful connection is closed. Cluster members can always connect.',
       fallback: 300,
       shape: integer(1, 100_000),
     },
     maxPendingInbound: {
       key: 'network.max_pending_inbound',
-      doc: 'Largest number of incoming connections without a finished handshake. Beyond it, the address that has the most of them loses its oldest.',
+      doc: 'Maximum number of incoming connections that have not completed their handshake. When it is exceeded, the oldest one from the address with the most pending connections is closed.',
       fallback: 30,
       shape: integer(1, 10_000),
     },
     inboundPerSecond: {
       key: 'network.inbound_per_second',
-      doc: 'New incoming connections per second from one address; further ones are refused.',
+      doc: 'Maximum number of new incoming connections per second from one address. Additional connections are rejected.',
       fallback: 20,
       shape: integer(1, 10_000),
     },
     dialTimeoutMs: {
       key: 'network.dial_timeout',
-      doc: 'Longest time for connecting to a peer, and for the handshake of a peer that connects.',
+      doc: 'Timeout for connecting to a peer, and for the handshake of an incoming connection.',
       fallback: 10_000,
       shape: duration({ minMs: 100, maxMs: 10 * MINUTE_MS }),
     },
@@ -177,79 +177,79 @@ const TABLE: Table = {
   api: {
     listen: {
       key: 'api.listen',
-      doc: 'HOST:PORT of the API; port 0 takes a free one. 0.0.0.0 lets machines of all networks connect, with TLS and a login.',
+      doc: 'HOST:PORT that the API listens on. Port 0 picks a free port. 0.0.0.0 accepts connections from any network, which require TLS and a login.',
       fallback: '127.0.0.1:4180',
       shape: text.hostPort,
     },
     lan: {
       key: 'api.lan',
-      doc: 'Also let machines of the local network use the port of api.listen, with TLS and a login. `--lan` and the web app set it.',
+      doc: 'Allow machines on the local network to connect to the port in api.listen, with TLS and a login. `--lan` and the web app change this setting.',
       fallback: false,
       shape: boolean,
     },
     publicUrl: {
       key: 'api.public_url',
-      doc: 'Address at which people and programs reach this node, for example through a reverse proxy. Links, logins and S3 endpoints use it. Empty: none.',
+      doc: 'Public URL at which users and programs reach this node, for example through a reverse proxy. It is used in links, logins and S3 endpoints. Leave empty if there is none.',
       fallback: '',
       shape: text.publicUrl,
     },
     trustedProxies: {
       key: 'api.trusted_proxies',
-      doc: 'Reverse proxies whose X-Forwarded-For and X-Forwarded-Proto are believed, also on the port for S3. They may connect without TLS.',
+      doc: 'Reverse proxies whose X-Forwarded-For and X-Forwarded-Proto headers are trusted, including on the S3 port. They may connect without TLS.',
       fallback: [],
       shape: list(text.network),
     },
     plainHttpFrom: {
       key: 'api.plain_http_from',
-      doc: 'Trusted networks that may use the port of the API without TLS. Passwords, tokens and files then cross them unencrypted.',
+      doc: 'Trusted networks that may connect to the API port without TLS. Passwords, tokens and files are then sent over them unencrypted.',
       fallback: [],
       shape: list(text.network),
     },
     allowedHosts: {
       key: 'api.allowed_hosts',
-      doc: 'Host names that may be used to call the API, besides loopback.',
+      doc: 'Host names at which the API may be accessed, in addition to loopback addresses.',
       fallback: [],
       shape: list(text.host),
     },
     certificate: {
       key: 'api.certificate',
-      doc: 'PEM file with the certificate for other machines, and those that signed it. Empty: the cluster signs one.',
+      doc: 'PEM file with the TLS certificate presented to other machines, followed by its chain. If empty, the cluster signs a certificate itself.',
       fallback: '',
       shape: text.path,
     },
     key: {
       key: 'api.key',
-      doc: 'PEM file with the key of api.certificate.',
+      doc: 'PEM file with the private key for api.certificate.',
       fallback: '',
       shape: text.path,
     },
     sharedKeyListen: {
       key: 'api.shared_key_listen',
-      doc: 'HOST:PORT for programs on other machines that know api.shared_key. They need no certificate, but a token. Browsers can’t use it. Empty: none.',
+      doc: 'HOST:PORT to listen on for programs on other machines that know api.shared_key. They need a token, but no certificate. Browsers can’t use it. Leave empty to disable.',
       fallback: '',
       shape: text.hostPortOrNone,
     },
     sharedKey: {
       key: 'api.shared_key',
-      doc: 'Secret for TLS without certificates: 64 hexadecimal digits, for example from `openssl rand -hex 32`.',
+      doc: 'Pre-shared key for TLS without certificates: 64 hexadecimal digits, for example from `openssl rand -hex 32`.',
       fallback: '',
       shape: text.key,
     },
     staleReadsMs: {
       key: 'api.stale_reads_for',
-      doc: 'For how long a node without a quorum lets users, tokens and S3 keys read. It cannot hear of revoked rights meanwhile. Its owner can always read.',
+      doc: 'How long a node without a quorum continues to serve reads to users, tokens and S3 keys. During this time it can’t learn of revoked permissions. The node’s owner can always read.',
       fallback: 24 * HOUR_MS,
       shape: duration({ word: 'off', minMs: MINUTE_MS }),
     },
     guestStaleReadsMs: {
       key: 'api.guest_stale_reads_for',
-      doc: 'For how long a node without a quorum lets guests with a link read. Never longer than api.stale_reads_for.',
+      doc: 'How long a node without a quorum continues to serve reads to guests with a link. Capped at api.stale_reads_for.',
       fallback: HOUR_MS,
       shape: duration({ word: 'off', minMs: MINUTE_MS }),
     },
     allowedOrigins: {
       key: 'api.allowed_origins',
-      doc: 'Web origins whose pages may call the API. Empty: none.',
+      doc: 'Origins of web pages that are allowed to call the API. If empty, no other origins are allowed.',
       fallback: [],
       shape: list(text.origin),
     },
@@ -257,7 +257,7 @@ const TABLE: Table = {
   photos: {
     decoders: {
       key: 'photos.decoders',
-      doc: 'Folder with your own builds of the decoders for pictures. Empty: those of the package.',
+      doc: 'Folder containing your own builds of the image decoders. If empty, the bundled decoders are used.',
       fallback: '',
       shape: text.path,
     },
@@ -265,25 +265,25 @@ const TABLE: Table = {
   openid: {
     issuer: {
       key: 'openid.issuer',
-      doc: 'Server at which people may log in to the web app with their account there (OpenID Connect). Empty: none.',
+      doc: 'URL of the OpenID Connect provider that users can log in to the web app with. Leave empty to disable.',
       fallback: '',
       shape: text.issuer,
     },
     clientId: {
       key: 'openid.client_id',
-      doc: 'Name that this server has given to the drive.',
+      doc: 'Client ID that the OpenID Connect provider issued for the drive.',
       fallback: '',
       shape: text.any,
     },
     clientSecret: {
       key: 'openid.client_secret',
-      doc: 'Secret that this server has given to the drive.',
+      doc: 'Client secret that the OpenID Connect provider issued for the drive.',
       fallback: '',
       shape: text.password,
     },
     claim: {
       key: 'openid.claim',
-      doc: 'What this server tells about a person that is the name of the user here, for example preferred_username.',
+      doc: 'OpenID Connect claim to use as the user name, for example preferred_username.',
       fallback: 'email',
       shape: text.claim,
     },
@@ -291,49 +291,49 @@ const TABLE: Table = {
   s3: {
     listen: {
       key: 's3.listen',
-      doc: 'HOST:PORT for programs that speak S3, besides the port of the API. Empty: none. 0.0.0.0 also lets other machines connect, with TLS.',
+      doc: 'HOST:PORT to listen on for S3 clients, in addition to the API port. 0.0.0.0 also accepts connections from other machines, with TLS. Leave empty to disable.',
       fallback: '',
       shape: text.hostPortOrNone,
     },
     domains: {
       key: 's3.domains',
-      doc: 'Domains for virtual-hosted addresses. With s3.example.org, the host photos.s3.example.org names the bucket photos.',
+      doc: 'Domains for virtual-hosted-style S3 URLs. With s3.example.org, the host photos.s3.example.org refers to the bucket photos.',
       fallback: [],
       shape: list(text.host),
     },
     signatureV2: {
       key: 's3.signature_v2',
-      doc: 'S3 clients may use the old signature version 2, as git-annex and the presigned addresses of boto3 do by default.',
+      doc: 'Allow S3 clients to use the legacy Signature Version 2, which git-annex and boto3’s presigned URLs use by default.',
       fallback: true,
       shape: boolean,
     },
     plainHttpFrom: {
       key: 's3.plain_http_from',
-      doc: 'Trusted networks, for example of containers, that may use the port in s3.listen without TLS. Objects then cross them unencrypted.',
+      doc: 'Trusted networks, such as a container network, that may connect to the port in s3.listen without TLS. Objects are then sent over them unencrypted.',
       fallback: [],
       shape: list(text.network),
     },
     accessKey: {
       key: 's3.access_key',
-      doc: 'Id of an access key for all buckets that works on this node, like the root user of MinIO. Empty: none.',
+      doc: 'ID of an access key that has access to all buckets through this node, like MinIO’s root user. Leave empty to disable.',
       fallback: '',
       shape: text.accessKey,
     },
     secretKey: {
       key: 's3.secret_key',
-      doc: 'Secret of s3.access_key.',
+      doc: 'Secret key for s3.access_key.',
       fallback: '',
       shape: text.secretKey,
     },
     buckets: {
       key: 's3.buckets',
-      doc: 'Buckets that the node creates at each start if they are missing.',
+      doc: 'Buckets to create at startup if they don’t exist.',
       fallback: [],
       shape: list(text.bucket),
     },
     staleReads: {
       key: 's3.stale_reads',
-      doc: 'Without a quorum, S3 clients read the replica of this node, which may be out of date. Otherwise they get 503.',
+      doc: 'When there is no quorum, let S3 clients read from this node’s replica, which may be out of date. If false, they get a 503 error.',
       fallback: false,
       shape: boolean,
     },
@@ -341,19 +341,19 @@ const TABLE: Table = {
   ipfs: {
     gateway: {
       key: 'ipfs.gateway',
-      doc: 'Programs that speak IPFS can fetch what was published with `publish --ipfs`, at /ipfs/ on the port of the API, without a login.',
+      doc: 'Serve files published with `publish --ipfs` to IPFS clients at /ipfs/ on the API port, without a login.',
       fallback: false,
       shape: boolean,
     },
     bitswap: {
       key: 'ipfs.bitswap',
-      doc: 'IPFS nodes that are connected to this one can fetch what was published with `publish --ipfs` (Bitswap).',
+      doc: 'Serve files published with `publish --ipfs` to connected IPFS nodes over Bitswap.',
       fallback: false,
       shape: boolean,
     },
     announceThrough: {
       key: 'ipfs.announce_through',
-      doc: 'TCP addresses of IPFS nodes through which this one announces in the DHT of IPFS what was published with `publish --ipfs`. It also turns on `ipfs.bitswap`. Empty: nothing is announced.',
+      doc: 'TCP addresses of the IPFS nodes through which files published with `publish --ipfs` are announced to the IPFS DHT. Setting this also enables `ipfs.bitswap`. If empty, nothing is announced.',
       fallback: [],
       shape: list(text.multiaddr('/ip4/203.0.113.7/tcp/4001')),
     },
@@ -361,19 +361,19 @@ const TABLE: Table = {
   store: {
     capacityBytes: {
       key: 'store.capacity',
-      doc: 'Largest total size of the chunks in the data directory; auto: limited only by the disk.',
+      doc: 'Maximum total size of the chunks in the data directory. With auto, only the size of the disk limits it.',
       fallback: 0,
       shape: size({ word: 'auto', minBytes: 64 * 1024 ** 2 }),
     },
     reserveBytes: {
       key: 'store.reserve',
-      doc: 'Free space to leave on each disk; auto: from 32 MiB on a disk of up to 1 GiB, to 1 GiB on one of 16 GiB or more.',
+      doc: 'Free space to leave on each disk. auto ranges from 32 MiB on disks of up to 1 GiB to 1 GiB on disks of 16 GiB or more.',
       fallback: -1,
       shape: size({ word: 'auto', minBytes: 0 }),
     },
     cacheMaxBytes: {
       key: 'store.cache_max',
-      doc: 'Largest size of the cache: what was read here but is not pinned; auto: a tenth of the disk.',
+      doc: 'Maximum size of the cache, which holds data that was read on this node but is not pinned. auto uses a tenth of the disk.',
       fallback: 0,
       shape: size({ word: 'auto', minBytes: 1024 ** 2 }),
     },
@@ -381,13 +381,13 @@ const TABLE: Table = {
   provide: {
     strategy: {
       key: 'provide.strategy',
-      doc: 'What is announced: the roots of published files, all chunks, or nothing.',
+      doc: 'What to announce to the DHT: the roots of published files, all chunks, or nothing.',
       fallback: 'roots',
       shape: choice(['roots', 'all', 'none']),
     },
     intervalMs: {
       key: 'provide.interval',
-      doc: 'How often announcements are repeated; peers forget them after 48h.',
+      doc: 'How often announcements are repeated. Peers forget them after 48h.',
       fallback: 22 * HOUR_MS,
       shape: duration({ minMs: 1_000, maxMs: 47 * HOUR_MS }),
     },
@@ -395,13 +395,13 @@ const TABLE: Table = {
   exchange: {
     allow: {
       key: 'exchange.allow',
-      doc: 'Ids of peers that may store chunks here and ask for copies.',
+      doc: 'IDs of the peers that are allowed to store chunks on this node and request copies.',
       fallback: [],
       shape: list(text.peerId),
     },
     uploadLimitBytes: {
       key: 'exchange.upload_limit',
-      doc: 'Bytes per second sent to all peers together.',
+      doc: 'Maximum total upload rate to all peers, in bytes per second.',
       fallback: 0,
       shape: size({ word: 'none', minBytes: 16 * 1024 }),
     },
@@ -409,13 +409,13 @@ const TABLE: Table = {
   raft: {
     electionTimeoutMs: {
       key: 'raft.election_timeout',
-      doc: 'If the leader is silent for this long (randomly up to twice as long), the others elect a new one.',
+      doc: 'How long the other members wait without hearing from the leader before they elect a new one. The actual timeout is randomised, up to twice this value.',
       fallback: 1_000,
       shape: duration({ minMs: 50, maxMs: MINUTE_MS }),
     },
     heartbeatMs: {
       key: 'raft.heartbeat',
-      doc: 'How often the leader sends a sign of life; at most a third of the election timeout. While nothing changes, down to half as often.',
+      doc: 'Interval between the leader’s heartbeats, capped at a third of the election timeout. While the cluster is idle, the interval may be up to twice as long.',
       fallback: 250,
       shape: duration({ minMs: 5, maxMs: 20_000 }),
     },
@@ -423,31 +423,31 @@ const TABLE: Table = {
   cluster: {
     join: {
       key: 'cluster.join',
-      doc: 'Token of `dps-node cluster invite`. A new node joins the cluster with it when it starts.',
+      doc: 'Invitation token from `dps-node cluster invite`. A new node uses it to join the cluster when it starts.',
       fallback: '',
       shape: text.token,
     },
     suspectAfterMs: {
       key: 'cluster.suspect_after',
-      doc: 'A member that is silent for this long is shown as suspect, and its copies of files no longer count in the health.',
+      doc: 'How long a member can be unresponsive before it is shown as suspect and its copies no longer count towards the cluster’s health.',
       fallback: 5_000,
       shape: duration({ minMs: 100, maxMs: INTERVAL_MS_MAX }),
     },
     offlineAfterMs: {
       key: 'cluster.offline_after',
-      doc: 'A member that is silent for this long is shown as offline.',
+      doc: 'How long a member can be unresponsive before it is shown as offline.',
       fallback: 25_000,
       shape: duration({ minMs: 200, maxMs: INTERVAL_MS_MAX }),
     },
     replaceAfterMs: {
       key: 'cluster.replace_after',
-      doc: 'A voter that is offline for this long is replaced by another member.',
+      doc: 'How long a voter can be offline before another member replaces it as a voter.',
       fallback: 10 * MINUTE_MS,
       shape: duration({ minMs: 1_000, maxMs: INTERVAL_MS_MAX }),
     },
     repairAfterMs: {
       key: 'cluster.repair_after',
-      doc: 'The copies of a member that is offline for this long are made again on others. The setting of the leader applies.',
+      doc: 'How long a member can be offline before its copies are recreated on other members. The leader’s setting applies.',
       fallback: 15 * MINUTE_MS,
       shape: duration({ minMs: 1_000, maxMs: INTERVAL_MS_MAX }),
     },
@@ -455,7 +455,7 @@ const TABLE: Table = {
   gc: {
     intervalMs: {
       key: 'gc.interval',
-      doc: 'Longest time between two garbage collections; they come sooner while files change; never: only by `dps-node gc`.',
+      doc: 'Maximum time between garbage collections. They run more often while files are changing. With never, they run only on `dps-node gc`.',
       fallback: 6 * HOUR_MS,
       shape: duration({ word: 'never', minMs: MINUTE_MS, maxMs: INTERVAL_MS_MAX }),
     },
@@ -463,7 +463,7 @@ const TABLE: Table = {
   scrub: {
     periodMs: {
       key: 'scrub.period',
-      doc: 'Each stored chunk is read and checked once in this time; never: only by `dps-node scrub run`.',
+      doc: 'How often each stored chunk is read and checked for damage. With never, chunks are checked only on `dps-node scrub run`.',
       fallback: 30 * 24 * HOUR_MS,
       shape: duration({ word: 'never', minMs: HOUR_MS, maxMs: 365 * 24 * HOUR_MS }),
     },
@@ -471,7 +471,7 @@ const TABLE: Table = {
   history: {
     intervalMs: {
       key: 'history.interval',
-      doc: 'Each change of the metadata gets into a block after this time, or sooner if there are many; never: only by `dps-node history seal`.',
+      doc: 'Maximum time before a change is recorded in a history block. Blocks are created sooner if there are many changes. With never, they are created only on `dps-node history seal`.',
       fallback: HOUR_MS,
       shape: duration({ word: 'never', minMs: 1_000, maxMs: INTERVAL_MS_MAX }),
     },
@@ -479,25 +479,25 @@ const TABLE: Table = {
   alerts: {
     webhook: {
       key: 'alerts.webhook',
-      doc: 'Address that gets a POST with JSON when an alert begins or ends, unless the cluster has a webhook. Empty: none.',
+      doc: 'URL that receives a JSON POST when an alert is raised or resolved, unless the cluster has its own webhook. Leave empty to disable.',
       fallback: '',
       shape: text.url,
     },
     mail: {
       key: 'alerts.mail',
-      doc: 'Address that gets a mail when an alert begins or ends, unless the cluster has one. Empty: none.',
+      doc: 'Email address to notify when an alert is raised or resolved, unless the cluster has its own address. Leave empty to disable.',
       fallback: '',
       shape: text.mail,
     },
     mailServer: {
       key: 'alerts.mail_server',
-      doc: 'Server through which these mails are sent, with name and password if it wants them. smtps encrypts from the start; smtp begins to if the server can.',
+      doc: 'SMTP server for alert emails, with a user name and password if it requires them. smtps always uses TLS; smtp upgrades to TLS if the server supports it.',
       fallback: '',
       shape: text.mailServer,
     },
     mailSender: {
       key: 'alerts.mail_sender',
-      doc: 'Address from which these mails come. Empty: the one that gets them.',
+      doc: 'Sender address for alert emails. If empty, the recipient’s address is used.',
       fallback: '',
       shape: text.mail,
     },
@@ -505,19 +505,19 @@ const TABLE: Table = {
   log: {
     level: {
       key: 'log.level',
-      doc: 'Messages below this level are not logged. Unless it is set, a terminal shows only warnings and errors.',
+      doc: 'Minimum level of the messages to log. If this is not set, a terminal shows only warnings and errors.',
       fallback: 'info',
       shape: choice(['trace', 'debug', 'info', 'warn', 'error']),
     },
     format: {
       key: 'log.format',
-      doc: 'pretty for people, json (one object per line) for programs.',
+      doc: 'Log format: pretty is human-readable, and json writes one object per line.',
       fallback: 'pretty',
       shape: choice(['pretty', 'json']),
     },
     traces: {
       key: 'log.traces',
-      doc: 'Address of an OpenTelemetry collector (OTLP over HTTP), for example http://127.0.0.1:4318. It gets a span for each call of the API. Empty: none.',
+      doc: 'URL of an OpenTelemetry collector (OTLP over HTTP), for example http://127.0.0.1:4318. It receives a span for each API call. Leave empty to disable.',
       fallback: '',
       shape: text.url,
     },
@@ -525,13 +525,13 @@ const TABLE: Table = {
   publish: {
     chunkSizeBytes: {
       key: 'publish.chunk_size',
-      doc: 'Size of the chunks; auto: grows with the offset in the file.',
+      doc: 'Size of the chunks that files are split into. With auto, the size grows with the offset in the file.',
       fallback: 0,
       shape: size({ word: 'auto', minBytes: 64 * 1024, maxBytes: 4 * 1024 ** 2 }),
     },
     chunker: {
       key: 'publish.chunker',
-      doc: 'fixed, or fastcdc (cuts by content) for files in which data is often inserted.',
+      doc: 'How files are split into chunks: fixed, or fastcdc (content-defined) for files that often have data inserted.',
       fallback: 'fixed',
       shape: choice(['fixed', 'fastcdc']),
     },
@@ -557,25 +557,25 @@ const TABLE: Table = {
   get: {
     timeoutMs: {
       key: 'get.timeout',
-      doc: 'get, cat, ls and stat fail when no peer answers for this long.',
+      doc: 'How long get, cat, ls and stat wait for a response from any peer before they fail.',
       fallback: 30_000,
       shape: duration({ minMs: 1, maxMs: INTERVAL_MS_MAX }),
     },
     maxEntries: {
       key: 'get.max_entries',
-      doc: 'Folders with more entries than this are not fetched, because a few bytes can describe any number of them.',
+      doc: 'Maximum number of entries in a folder to fetch. The limit is needed because a few bytes can describe an arbitrarily large folder.',
       fallback: 10_000_000,
       shape: integer(1, 1_000_000_000_000),
     },
     ipfsGateways: {
       key: 'get.ipfs_gateways',
-      doc: 'Addresses from which get and cat fetch files of IPFS, tried in this order. They learn what you read. Empty: none.',
+      doc: 'IPFS gateways that get and cat fetch IPFS files from, tried in order. The gateways can see what you read. Leave empty to disable.',
       fallback: [],
       shape: list(text.origin),
     },
   },
   output: {
-    json: { key: 'output.json', doc: 'JSON output by default.', fallback: false, shape: boolean },
+    json: { key: 'output.json', doc: 'Print JSON by default.', fallback: false, shape: boolean },
     progress: {
       key: 'output.progress',
       doc: 'Show progress bars on a terminal.',

@@ -118,7 +118,7 @@ export class FileTreeBuilder {
     const most = chunkBytesMax(this.#chunking)
     assert(sizeBytes > 0 && sizeBytes <= most, `a chunk of ${sizeBytes} bytes, ${most} at most`)
     if (this.#sizeBytes + sizeBytes > MAX_CONTENT_BYTES) {
-      throw new DpsError('INVALID_ARGUMENT', `content larger than ${MAX_CONTENT_BYTES} bytes`)
+      throw new DpsError('INVALID_ARGUMENT', `the file is larger than ${MAX_CONTENT_BYTES} bytes`)
     }
     const chunking = this.#chunking
     if (chunking.kind === 'fixed') {
@@ -204,7 +204,7 @@ export class DirectoryTreeBuilder {
     checkEntry(entry)
     checkOrder(this.#before, entry.name)
     if (this.#sizeBytes + entry.sizeBytes > MAX_CONTENT_BYTES) {
-      throw new DpsError('INVALID_ARGUMENT', `directory larger than ${MAX_CONTENT_BYTES} bytes`)
+      throw new DpsError('INVALID_ARGUMENT', `the folder is larger than ${MAX_CONTENT_BYTES} bytes`)
     }
     this.#before = entry.name
     this.#sizeBytes += entry.sizeBytes

@@ -64,7 +64,7 @@ class Scan {
       if (field === undefined) throw notCanonical(`field ${number} is unknown`)
       times = number === before ? times + 1 : 1
       if (number < before || (schema.oneof && before !== 0)) {
-        throw notCanonical(`field ${number} after field ${before}`)
+        throw notCanonical(`field ${number} must not follow field ${before}`)
       }
       if (times > (field.times ?? 1)) throw notCanonical(`field ${number} occurs too often`)
       before = number
@@ -82,11 +82,12 @@ class Scan {
     if (isNumber) {
       if (value === 0 && !mayBeDefault)
         throw notCanonical(`field ${number} contains its default value`)
-      if (type === 'uint32' && value > UINT32_MAX) throw notCanonical(`field ${number}: ${value}`)
+      if (type === 'uint32' && value > UINT32_MAX)
+        throw notCanonical(`field ${number} is out of range: ${value}`)
       return
     }
     const next = this.#at + value
-    if (next > end) throw notCanonical(`field ${number} extends beyond the end`)
+    if (next > end) throw notCanonical(`field ${number} is truncated`)
     if (typeof type === 'object') {
       this.message(type, next)
       return
@@ -95,7 +96,7 @@ class Scan {
       if (value === 0 && !mayBeDefault)
         throw notCanonical(`field ${number} contains its default value`)
       if (!isUtf8(this.#bytes.subarray(this.#at, next)))
-        throw notCanonical(`field ${number} is not UTF-8`)
+        throw notCanonical(`field ${number} is not valid UTF-8`)
     }
     this.#at = next
   }
@@ -104,16 +105,16 @@ class Scan {
     let value = 0
     let scale = 1
     for (;;) {
-      if (this.#at === end) throw notCanonical('a number extends beyond the end')
+      if (this.#at === end) throw notCanonical('a varint is truncated')
       const byte = this.#bytes[this.#at++]!
       value += (byte & 0x7f) * scale
       if (byte < 0x80) {
-        if (byte === 0 && scale > 1) throw notCanonical('a padded number')
-        if (value > Number.MAX_SAFE_INTEGER) throw notCanonical('a number above 2^53 - 1')
+        if (byte === 0 && scale > 1) throw notCanonical('a varint is padded')
+        if (value > Number.MAX_SAFE_INTEGER) throw notCanonical('a varint exceeds 2^53 - 1')
         return value
       }
       scale *= 128
-      if (scale > Number.MAX_SAFE_INTEGER) throw notCanonical('a number above 2^53 - 1')
+      if (scale > Number.MAX_SAFE_INTEGER) throw notCanonical('a varint exceeds 2^53 - 1')
     }
   }
 }

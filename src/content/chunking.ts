@@ -173,7 +173,7 @@ export function checkChunking(chunking: Chunking): Chunking {
 
 function checkFixed({ steps }: FixedChunking): void {
   if (steps.length === 0 || steps.length > STEPS_MAX) {
-    throw bad(`${steps.length} steps; 1 to ${STEPS_MAX} are allowed`)
+    throw bad(`expected 1 to ${STEPS_MAX} steps, got ${steps.length}`)
   }
   for (const [index, { fromOffset, sizeBytes }] of steps.entries()) {
     checkSize('chunk size', sizeBytes)
@@ -186,10 +186,10 @@ function checkFixed({ steps }: FixedChunking): void {
     // step that starts inside a chunk would leave that chunk's size undefined.
     const span = fromOffset - before.fromOffset
     if (!Number.isSafeInteger(fromOffset) || span <= 0 || fromOffset > MAX_CONTENT_BYTES) {
-      throw bad(`step ${index} starts at offset ${fromOffset}`)
+      throw bad(`step ${index} starts at invalid offset ${fromOffset}`)
     }
     if (span % before.sizeBytes !== 0) throw bad(`step ${index} starts inside a chunk`)
-    if (sizeBytes === before.sizeBytes) throw bad(`step ${index} changes nothing`)
+    if (sizeBytes === before.sizeBytes) throw bad(`step ${index} does not change the chunk size`)
   }
 }
 
@@ -198,17 +198,17 @@ function checkFastCdc({ minBytes, avgBytes, maxBytes, normalization }: FastCdcCh
   checkSize('average chunk size', avgBytes)
   checkSize('maximum chunk size', maxBytes)
   if (minBytes >= avgBytes || avgBytes >= maxBytes)
-    throw bad('the sizes must be minimum < average < maximum')
+    throw bad('the sizes must satisfy minimum < average < maximum')
   if (!Number.isInteger(Math.log2(avgBytes))) throw bad('the average is not a power of two')
   if (!Number.isInteger(normalization) || normalization < 0 || normalization > 3) {
-    throw bad(`normalisation ${normalization}; 0 to 3 are allowed`)
+    throw bad(`expected a normalization level of 0 to 3, got ${normalization}`)
   }
 }
 
 function checkSize(what: string, sizeBytes: number): void {
   if (!Number.isInteger(sizeBytes) || sizeBytes < MIN_CHUNK_BYTES || sizeBytes > MAX_CHUNK_BYTES) {
-    throw new DpsError('INVALID_ARGUMENT', `${what} ${sizeBytes}: out of range`, {
-      hint: 'give a size from 64KiB to 4MiB',
+    throw new DpsError('INVALID_ARGUMENT', `${what} ${sizeBytes} is out of range`, {
+      hint: 'use a size between 64KiB and 4MiB',
     })
   }
 }

@@ -51,10 +51,10 @@ export function parseCid(text: string): CID {
   const bare = text.replace(/^(?:\/ipfs\/|ipfs:\/\/)/, '')
   if (bare.length > CID_TEXT_MAX) throw badCid(`${bare.slice(0, 20)}…`, 'it is too long')
   if (/^Qm[1-9A-HJ-NP-Za-km-z]{44}$/.test(bare)) {
-    throw badCid(text, 'it is a CIDv0, which names an IPFS UnixFS file')
+    throw badCid(text, 'it is a CIDv0, which identifies an IPFS UnixFS file')
   }
   const base = Object.values(bases).find((each) => bare.startsWith(each.prefix))
-  if (base === undefined) throw badCid(text, 'its multibase is unknown')
+  if (base === undefined) throw badCid(text, 'its multibase prefix is unknown')
   let cid: CID
   try {
     cid = CID.decode(base.decode(bare))
@@ -75,10 +75,11 @@ function checkCid(cid: CID, text?: string): CID {
 }
 
 function faultOf({ version, code, multihash, byteLength }: CID): string | undefined {
-  if (version !== 1) return `its version is ${version}`
-  if (code !== CODEC_RAW && code !== CODEC_MANIFEST) return `its codec is 0x${code.toString(16)}`
+  if (version !== 1) return `version ${version} is not supported`
+  if (code !== CODEC_RAW && code !== CODEC_MANIFEST)
+    return `codec 0x${code.toString(16)} is not supported`
   if (multihash.code !== CODE_SHA256 || multihash.digest.byteLength !== DIGEST_BYTES) {
-    return `its hash is 0x${multihash.code.toString(16)}`
+    return `its hash (code 0x${multihash.code.toString(16)}) is not supported`
   }
   // Padded varints would give the same chunk a second CID.
   return byteLength === CID_BYTES ? undefined : 'its encoding is not canonical'
@@ -87,7 +88,7 @@ function faultOf({ version, code, multihash, byteLength }: CID): string | undefi
 function badCid(text: string, why: string, cause?: unknown): DpsError {
   return new DpsError('INVALID_ARGUMENT', `CID ${JSON.stringify(text)}: ${why}`, {
     cause,
-    hint: `give ${ACCEPTED}`,
+    hint: `use ${ACCEPTED}`,
   })
 }
 
@@ -139,7 +140,7 @@ function base58(bytes: Uint8Array): string {
  */
 export function cidOf(kind: ChunkKind, digest: Digest): CID {
   if (digest.length !== DIGEST_BYTES) {
-    throw new DpsError('INVALID_ARGUMENT', `digest of ${digest.length} bytes: 32 are needed`)
+    throw new DpsError('INVALID_ARGUMENT', `a digest must be 32 bytes long, got ${digest.length}`)
   }
   const bytes = new Uint8Array(CID_BYTES)
   bytes.set([1, codecOf(kind), CODE_SHA256, DIGEST_BYTES])
@@ -195,7 +196,7 @@ export function codecOf(kind: ChunkKind): number {
 export function kindOf(cid: CID): ChunkKind {
   if (cid.code === CODEC_RAW) return 'chunk'
   if (cid.code === CODEC_MANIFEST) return 'manifest'
-  throw badCid(cid.toString(), `its codec is 0x${cid.code.toString(16)}`)
+  throw badCid(cid.toString(), `codec 0x${cid.code.toString(16)} is not supported`)
 }
 
 /**

@@ -88,7 +88,7 @@ const KINDS = 3
  * @throws INVALID_ARGUMENT unless the bytes are exactly what {@link encodeManifest} would write
  */
 export function decodeManifest(bytes: Uint8Array): Manifest {
-  if (bytes.length > MANIFEST_BYTES_MAX) throw bad(`${bytes.length} bytes are too many`)
+  if (bytes.length > MANIFEST_BYTES_MAX) throw bad(`it is too large (${bytes.length} bytes)`)
   // Copy the bytes, because another thread could modify a shared buffer after it has been
   // validated.
   const own = new Uint8Array(bytes)
@@ -174,7 +174,9 @@ function composedFromWire({ level, cids, sizesBytes, chunkCounts }: WireComposed
   const kind = level === 0 ? 'chunk' : 'manifest'
   const digests = cids.map((cid, i) => digestFromWire(kind, cid, () => `child ${i}`))
   if (chunkCounts.length !== (level === 0 ? 0 : cids.length) || sizesBytes.length !== cids.length) {
-    throw bad(`${cids.length} CIDs with ${sizesBytes.length} lengths, ${chunkCounts.length} counts`)
+    throw bad(
+      `it has ${cids.length} CIDs, but ${sizesBytes.length} lengths and ${chunkCounts.length} counts`,
+    )
   }
   const counts = level === 0 ? cids.map(() => 1) : chunkCounts
   const sizeBytes = sizesBytes.reduce(addSize, 0)
@@ -203,12 +205,12 @@ function fileFromWire(wire: WireFile): FileNode {
   const { level, cids, sizesBytes } = wire
   if (level > LEVEL_MAX) throw bad(`level ${level} is too high`)
   if (cids.length !== sizesBytes.length) {
-    throw bad(`${cids.length} CIDs with ${sizesBytes.length} lengths`)
+    throw bad(`it has ${cids.length} CIDs, but ${sizesBytes.length} lengths`)
   }
   const kind = level === 0 ? 'chunk' : 'manifest'
   const digests = cids.map((cid, i) => digestFromWire(kind, cid, () => `child ${i}`))
   const chunks = level === 0 ? cids.length : wire.chunkCount
-  if (level === 0 && wire.chunkCount !== 0) throw bad('a leaf with a chunk count')
+  if (level === 0 && wire.chunkCount !== 0) throw bad('a leaf must not have a chunk count')
   const span = chunksPerChild(level)
   if (cids.length !== Math.ceil(chunks / span)) {
     throw bad(`${cids.length} children can't hold ${chunks} chunks`)
@@ -219,13 +221,13 @@ function fileFromWire(wire: WireFile): FileNode {
     const size = sizesBytes[i]!
     const below = Math.min(span, chunks - i * span)
     if (size < below || size > below * MAX_CHUNK_BYTES) {
-      throw bad(`child ${i}: ${size} bytes in ${below} chunks`)
+      throw bad(`child ${i} can't have ${size} bytes in ${below} chunks`)
     }
     sizeBytes = addSize(sizeBytes, size)
   }
 
   const root = rootFromWire(wire, sizeBytes)
-  if (root === undefined && chunks === 0) throw bad('an inner node without chunks')
+  if (root === undefined && chunks === 0) throw bad('an inner node has no chunks')
   const node: FileLeaf | FileIndex =
     level === 0
       ? { type: 'file-leaf', level, digests, sizesBytes, sizeBytes, chunks }
@@ -240,11 +242,12 @@ function rootFromWire(wire: WireFile, sizeBytes: number): FileRoot | undefined {
   const { originalContentSha256: sha256, originalContentSizeBytes, chunking } = wire
   if (sha256 === undefined) {
     if (originalContentSizeBytes !== 0 || chunking !== undefined) {
-      throw bad('fields of a root without the sha2-256 of the content')
+      throw bad("it has the fields of a root, but not the file's sha2-256")
     }
     return undefined
   }
-  if (sha256.length !== DIGEST_BYTES) throw bad(`a sha2-256 of ${sha256.length} bytes`)
+  if (sha256.length !== DIGEST_BYTES)
+    throw bad(`the sha2-256 has an invalid length of ${sha256.length} bytes`)
   if (originalContentSizeBytes !== sizeBytes) {
     throw bad(`the lengths add up to ${sizeBytes} bytes, not ${originalContentSizeBytes}`)
   }
@@ -260,7 +263,7 @@ function chunkingToWire(chunking: Chunking): WireChunking {
 function chunkingFromWire({ fixed, fastcdc }: WireChunking): Chunking {
   if (fixed !== undefined) return checkChunking({ kind: 'fixed', steps: fixed.steps })
   if (fastcdc !== undefined) return checkChunking({ kind: 'fastcdc', ...fastcdc })
-  throw bad('an unknown chunker')
+  throw bad('it uses an unknown chunker')
 }
 
 // ---------------------------------------------------------------- directories
@@ -319,7 +322,7 @@ function directoryFromWire(wire: WireDirectory): DirectoryNode {
   const { level } = wire
   if (level > LEVEL_MAX) throw bad(`level ${level} is too high`)
   if (level === 0 ? wire.children.length > 0 : wire.entries.length > 0) {
-    throw bad('entries and children in one directory node')
+    throw bad('a directory node must not mix entries and children')
   }
   const node = level === 0 ? leafFromWire(wire) : indexFromWire(wire)
   if (itemsBytes(node) > DIRECTORY_ITEMS_BYTES_MAX) throw bad('a directory node is too large')
@@ -345,7 +348,8 @@ function entryFromWire(wire: WireDirectory.Entry): DirectoryEntry {
   const symlinkTarget = nameFromWire(wire.symlinkTarget, wire.symlinkTargetBytes)
   checkName(name)
   if (wire.kind === WireDirectory.Kind.SYMLINK) {
-    if (cid !== undefined || sizeBytes !== 0) throw bad(`symlink ${quoted(name)} with content`)
+    if (cid !== undefined || sizeBytes !== 0)
+      throw bad(`symlink ${quoted(name)} must not have a CID or a size`)
     checkTarget(name, symlinkTarget)
     return { name, kind: 'symlink', target: symlinkTarget, sizeBytes: 0 }
   }
@@ -366,7 +370,7 @@ function entryFromWire(wire: WireDirectory.Entry): DirectoryEntry {
 }
 
 function indexFromWire(wire: WireDirectory): DirectoryNode {
-  if (wire.children.length === 0) throw bad('an inner node without children')
+  if (wire.children.length === 0) throw bad('an inner node has no children')
   let sizeBytes = 0
   let entries = 0
   let before: string | undefined
@@ -378,7 +382,8 @@ function indexFromWire(wire: WireDirectory): DirectoryNode {
     before = firstName
     sizeBytes = addSize(sizeBytes, each.sizeBytes)
     entries += entryCount
-    if (entryCount === 0 || entries > ENTRIES_MAX) throw bad(`child ${i} of ${entryCount} entries`)
+    if (entryCount === 0 || entries > ENTRIES_MAX)
+      throw bad(`child ${i} has an invalid entry count of ${entryCount}`)
     if (cid === undefined) throw bad(`child ${i} has no CID`)
     const digest = digestFromWire('manifest', cid, () => `child ${i}`)
     return { digest, sizeBytes: each.sizeBytes, entries: entryCount, firstName }
@@ -397,7 +402,7 @@ export function checkEntry(entry: DirectoryEntry): void {
     return
   }
   if (entry.kind === 'directory' && kindOf(entry.cid) !== 'manifest') {
-    throw bad(`directory ${quoted(entry.name)} with the CID of a chunk`)
+    throw bad(`directory ${quoted(entry.name)} has the CID of a chunk`)
   }
   checkEntrySize(entry)
 }
@@ -406,7 +411,7 @@ function checkEntrySize(entry: DirectoryEntry & { kind: 'file' | 'directory' }):
   const { name, sizeBytes } = entry
   const most = kindOf(entry.cid) === 'chunk' ? MAX_CHUNK_BYTES : MAX_CONTENT_BYTES
   if (!Number.isSafeInteger(sizeBytes) || sizeBytes < 0 || sizeBytes > most) {
-    throw bad(`${quoted(name)} claims ${sizeBytes} bytes`)
+    throw bad(`${quoted(name)} has an invalid size of ${sizeBytes} bytes`)
   }
 }
 
@@ -418,7 +423,7 @@ export function checkOrder(before: string | undefined, name: string): void {
   if (before === undefined) return
   const order = compareNames(before, name)
   if (order === 0) throw bad(`${quoted(name)} occurs twice in one directory`)
-  if (order > 0) throw bad(`${quoted(name)} after ${quoted(before)}: not in byte order`)
+  if (order > 0) throw bad(`${quoted(name)} follows ${quoted(before)}, which is not in byte order`)
 }
 
 // ---------------------------------------------------------------- both
@@ -454,7 +459,7 @@ function digestFromWire(kind: ChunkKind, cid: Uint8Array, what: () => string): D
 
 function addSize(sum: number, sizeBytes: number): number {
   const total = sum + sizeBytes
-  if (total > MAX_CONTENT_BYTES) throw bad(`claims more than ${MAX_CONTENT_BYTES} bytes`)
+  if (total > MAX_CONTENT_BYTES) throw bad(`it claims more than ${MAX_CONTENT_BYTES} bytes`)
   return total
 }
 

@@ -200,7 +200,7 @@ class Composer {
       const range = `bytes ${offset} to ${end}`
       throw new DpsError(
         'INVALID_ARGUMENT',
-        `${formatCid(cid)} has ${sizeBytes} bytes, not ${range}`,
+        `${formatCid(cid)} has ${sizeBytes} bytes, so ${range} are out of range`,
       )
     }
     this.#checkSize(end - offset)
@@ -319,7 +319,7 @@ class Composer {
 
   #checkSize(moreBytes: number): void {
     if (this.#startsAt + this.#sizeBytes + moreBytes <= MAX_CONTENT_BYTES) return
-    throw new DpsError('INVALID_ARGUMENT', `content larger than ${MAX_CONTENT_BYTES} bytes`)
+    throw new DpsError('INVALID_ARGUMENT', `the file is larger than ${MAX_CONTENT_BYTES} bytes`)
   }
 
   async #loadChunk(
@@ -332,6 +332,9 @@ class Composer {
     }
     const { bytes } = this.#loaded
     if (bytes.length === sizeBytes) return bytes
-    throw new DpsError('DATA_LOSS', `${formatCid(cid)} is not as long as its manifest says`)
+    throw new DpsError(
+      'DATA_LOSS',
+      `${formatCid(cid)} does not have the length that its manifest specifies`,
+    )
   }
 }

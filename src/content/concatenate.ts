@@ -95,7 +95,7 @@ export async function concatenate(
     const { cid, sizeBytes, chunking = AUTO_CHUNKING } = file
     signal?.throwIfAborted()
     if (tree.sizeBytes + sizeBytes > MAX_CONTENT_BYTES) {
-      throw new DpsError('INVALID_ARGUMENT', `content larger than ${MAX_CONTENT_BYTES} bytes`)
+      throw new DpsError('INVALID_ARGUMENT', `the file is larger than ${MAX_CONTENT_BYTES} bytes`)
     }
     if (isTiny(at) && (isTiny(at - 1) || isTiny(at + 1))) {
       for await (const { digest } of fileChunks(cid, load))

@@ -199,7 +199,9 @@ class HashThread {
     worker.on('error', (cause) => {
       this.#lost(worker, new DpsError('INTERNAL', 'a hash worker failed', { cause }))
     })
-    worker.on('exit', () => this.#lost(worker, new DpsError('INTERNAL', 'a hash worker ended')))
+    worker.on('exit', () =>
+      this.#lost(worker, new DpsError('INTERNAL', 'a hash worker exited unexpectedly')),
+    )
     this.#worker = worker
     return worker
   }
@@ -334,5 +336,5 @@ function closed(): DpsError {
 }
 
 function ended(): DpsError {
-  return new DpsError('FAILED_PRECONDITION', 'the stream hash has already ended')
+  return new DpsError('FAILED_PRECONDITION', 'the stream hash has already been finalized')
 }

@@ -48,12 +48,13 @@ export function fileNameProblem(
   platform: NodeJS.Platform = process.platform,
 ): string | undefined {
   if (name === '') return 'it is empty'
-  if (name === '.' || name === '..') return 'it means another folder'
+  if (name === '.' || name === '..') return 'it refers to another folder'
   if (name.includes('/') || name.includes('\0')) return 'it contains "/" or NUL'
   if (platform !== 'win32') return undefined
-  if (/[\\:*?"<>|]/.test(name) || hasControls(name)) return 'Windows does not allow its characters'
-  if (/[ .]$/.test(name)) return 'Windows drops its last character'
-  if (WINDOWS_DEVICES.test(name)) return 'it names a device'
+  if (/[\\:*?"<>|]/.test(name) || hasControls(name))
+    return 'it contains characters that Windows does not allow'
+  if (/[ .]$/.test(name)) return 'it ends with a space or a dot, which Windows removes'
+  if (WINDOWS_DEVICES.test(name)) return 'it is a reserved device name on Windows'
   return undefined
 }
 
@@ -68,7 +69,7 @@ const ESCAPE = 0xdc00
 function textProblem(text: string, bytesMax: number): string | undefined {
   // Reject non-canonical escapes, because two strings for the same bytes would give one file two
   // names.
-  if (!isText(text) && nameOfBytes(bytesOfName(text)) !== text) return 'it is not Unicode text'
+  if (!isText(text) && nameOfBytes(bytesOfName(text)) !== text) return 'it is not valid Unicode'
   if (text.length * 3 <= bytesMax) return undefined
   return bytesOfName(text).length > bytesMax ? `it is longer than ${bytesMax} bytes` : undefined
 }

@@ -39,10 +39,13 @@ export function encodeRecordHeader(
   header: Uint8Array = new Uint8Array(RECORD_HEADER_BYTES),
 ): Uint8Array {
   if (sizeBytes > MAX_CHUNK_BYTES) {
-    throw new DpsError('INVALID_ARGUMENT', `chunk of ${sizeBytes} bytes: the limit is 4 MiB`)
+    throw new DpsError(
+      'INVALID_ARGUMENT',
+      `a chunk of ${sizeBytes} bytes exceeds the limit of 4 MiB`,
+    )
   }
   if (digest.length !== DIGEST_BYTES) {
-    throw new DpsError('INVALID_ARGUMENT', `digest of ${digest.length} bytes: 32 are needed`)
+    throw new DpsError('INVALID_ARGUMENT', `a digest must be 32 bytes long, got ${digest.length}`)
   }
   const view = new DataView(header.buffer, header.byteOffset, RECORD_HEADER_BYTES)
   header[0] = RECORD_VERSION
@@ -64,16 +67,16 @@ export function encodeRecordHeader(
  */
 export function decodeRecordHeader(header: Uint8Array): RecordHeader {
   if (header.length < RECORD_HEADER_BYTES) {
-    throw damaged(`${header.length} bytes are too few for a header`)
+    throw damaged(`the header is truncated (${header.length} bytes)`)
   }
   const view = new DataView(header.buffer, header.byteOffset, RECORD_HEADER_BYTES)
   if (view.getUint32(AT_HEADER_CRC) !== crc32c(header.subarray(0, AT_HEADER_CRC))) {
-    throw damaged('the CRC of the header is wrong')
+    throw damaged('the header does not match its CRC')
   }
   if (header[0] !== RECORD_VERSION || view.getUint16(AT_FLAGS) !== 0) {
     throw new DpsError(
       'FAILED_PRECONDITION',
-      `chunk record of version ${header[0]}, flags ${view.getUint16(AT_FLAGS)}: unknown`,
+      `unsupported chunk record (version ${header[0]}, flags ${view.getUint16(AT_FLAGS)})`,
       { hint: 'use the dps-node version that wrote it, or a newer one' },
     )
   }

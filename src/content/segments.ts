@@ -47,9 +47,13 @@ export class SegmentRanges<S> {
     if (this.#ends.length > 0 && this.#segments.at(-1) === segment) this.#ends.pop()
     else this.#segments.push(segment)
     if (this.#ends.push(end) <= RANGES_MAX) return
-    throw new DpsError('RESOURCE_EXHAUSTED', `the file is in more than ${RANGES_MAX} pieces`, {
-      hint: 'if it was changed in place, get it and put it again; otherwise split it or use larger chunks',
-    })
+    throw new DpsError(
+      'RESOURCE_EXHAUSTED',
+      `the file is fragmented into more than ${RANGES_MAX} pieces`,
+      {
+        hint: 'if it was modified in place, download it and upload it again; otherwise split it or use larger chunks',
+      },
+    )
   }
 
   /**
@@ -190,7 +194,7 @@ export async function buildSegment(
 ): Promise<{ cid: CID; sizeBytes: number; blocks: NewBlock[] }> {
   const blocks: NewBlock[] = []
   const load = async (cid: CID): Promise<Uint8Array> => {
-    throw new DpsError('INTERNAL', `${formatCid(cid)}: a segment shares no manifests`)
+    throw new DpsError('INTERNAL', `${formatCid(cid)}: a segment must not share manifests`)
   }
   const tree = new ComposedTreeBuilder(load, (block) => {
     blocks.push({ ...block, kind: 'manifest' })

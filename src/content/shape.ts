@@ -96,17 +96,18 @@ export function checkFileRoot(node: FileNode, root: FileRoot): void {
     throw bad('the root has more levels than its chunks need')
   const { chunking } = root
   if (chunks === 0) {
-    if (chunking !== undefined) throw bad('a chunker without chunks')
+    if (chunking !== undefined) throw bad('an empty file must not specify a chunker')
     checkWhole(root, sha256(new Uint8Array(0)))
     return
   }
   if (chunking === undefined) throw bad('the chunker is missing')
   if (chunking.kind === 'fixed') {
     if (effectiveChunking(chunking, sizeBytes).steps.length !== chunking.steps.length) {
-      throw bad('the content is too small for a step of the chunker')
+      throw bad('the chunker has a step that the file is too small to reach')
     }
     const expected = chunkCount(chunking, sizeBytes)
-    if (chunks !== expected) throw bad(`${chunks} chunks, but the chunker produces ${expected}`)
+    if (chunks !== expected)
+      throw bad(`it has ${chunks} chunks, but the chunker produces ${expected}`)
   }
   checkLengths(node, { chunking, firstChunk: 0, chunks, sizeBytes })
   if (level === 0 && chunks === 1) checkWhole(root, node.digests[0]!)
@@ -132,15 +133,15 @@ export function checkComposed(node: ComposedNode): void {
   const { level, sizesBytes, chunkCounts, sizeBytes, chunks } = node
   if (level > COMPOSED_LEVEL_MAX) throw bad(`level ${level} is too high`)
   if (sizesBytes.length === 0 || sizesBytes.length > COMPOSED_CHILDREN_MAX) {
-    throw bad(`a composed file with ${sizesBytes.length} children`)
+    throw bad(`a composed file can't have ${sizesBytes.length} children`)
   }
   for (const [i, size] of sizesBytes.entries()) {
     const below = chunkCounts[i]!
     if (below === 0 || size < below || size > below * MAX_CHUNK_BYTES) {
-      throw bad(`child ${i}: ${size} bytes in ${below} chunks`)
+      throw bad(`child ${i} can't have ${size} bytes in ${below} chunks`)
     }
   }
-  if (sizeBytes > MAX_CONTENT_BYTES) throw bad(`claims more than ${MAX_CONTENT_BYTES} bytes`)
+  if (sizeBytes > MAX_CONTENT_BYTES) throw bad(`it claims more than ${MAX_CONTENT_BYTES} bytes`)
   if (chunks > COMPOSED_SHORT_CHUNKS_MAX + sizeBytes / COMPOSED_AVERAGE_BYTES_MIN) {
     throw bad(`${chunks} chunks are too many for ${sizeBytes} bytes`)
   }
@@ -148,7 +149,7 @@ export function checkComposed(node: ComposedNode): void {
 
 function checkWhole(root: FileRoot, expected: Uint8Array): void {
   if (compareDigests(root.sha256, expected) !== 0) {
-    throw bad(`the sha2-256 of the content is not ${digestHex(expected)}`)
+    throw bad(`the file's sha2-256 should be ${digestHex(expected)}`)
   }
 }
 

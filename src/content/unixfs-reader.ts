@@ -125,7 +125,8 @@ async function* readBelow(
   }
   const { unixfs, links } = parse(cid, bytes)
   if (unixfs.type !== 'file' && unixfs.type !== 'raw') throw unreadable(cid, 'it is not a file')
-  if (unixfs.blockSizes.length !== links.length) throw unreadable(cid, 'sizes are missing')
+  if (unixfs.blockSizes.length !== links.length)
+    throw unreadable(cid, 'its block sizes do not match its links')
   if (levels === 0) throw unreadable(cid, 'it has too many levels')
   const { data = new Uint8Array() } = unixfs
   if (from < data.length && from < to) yield data.subarray(from, to)
@@ -138,7 +139,7 @@ async function* readBelow(
   const wanted = parts.filter(({ start, end }) => start < to && end > from)
   for await (const { part, bytes } of loadAhead(wanted, ({ cid }) => load(cid), blocksAhead)) {
     if (describe(part.cid, bytes).sizeBytes !== part.end - part.start) {
-      throw unreadable(cid, 'a part has another size than it says')
+      throw unreadable(cid, 'one of its parts does not have the declared size')
     }
     const range = { from: Math.max(0, from - part.start), to: to - part.start, blocksAhead }
     yield* readBelow(part.cid, bytes, load, range, levels - 1)
@@ -170,7 +171,7 @@ async function* loadAhead<T>(
 }
 
 function parse(cid: CID, bytes: Uint8Array): { unixfs: UnixFS; links: PBLink[] } {
-  if (cid.code !== CODEC_DAG_PB) throw unreadable(cid, 'it is data of another kind')
+  if (cid.code !== CODEC_DAG_PB) throw unreadable(cid, 'it is not UnixFS data')
   try {
     const { Data, Links } = decode(bytes)
     return { unixfs: UnixFS.unmarshal(Data ?? new Uint8Array()), links: Links }

@@ -76,7 +76,7 @@ export async function unixfsFile(
     if (sizeBytes > IPFS_BLOCK_BYTES_MAX) {
       throw new DpsError(
         'FAILED_PRECONDITION',
-        'the file has chunks of more than 2 MiB, which IPFS refuses',
+        'the file has chunks larger than 2 MiB, which IPFS does not support',
         {
           hint: 'publish it again with: --chunk-size 1MiB',
         },
@@ -112,7 +112,7 @@ export function unixfsFolder(
     if (!isText(name)) {
       throw new DpsError(
         'FAILED_PRECONDITION',
-        `the name ${JSON.stringify(name)} is not Unicode text, which IPFS needs`,
+        `the name ${JSON.stringify(name)} is not valid Unicode, which IPFS requires`,
       )
     }
     return { Name: name, Hash: cid, Tsize: treeBytes }
@@ -138,7 +138,7 @@ async function saveNode(
       'FAILED_PRECONDITION',
       `a folder with ${links.length} entries is too large for IPFS`,
       {
-        hint: 'divide it into several folders',
+        hint: 'split it into several folders',
       },
     )
   }

@@ -38,7 +38,7 @@ export function checkNesting(depth: number, heldBytes: number): void {
   if (depth <= DEPTH_MAX && heldBytes <= HELD_BYTES_MAX) return
   // Use exit code 1 rather than 2, because the data is invalid, not the command line.
   const exitCode = 1
-  throw new DpsError('INVALID_ARGUMENT', 'directories are nested too deep', { exitCode })
+  throw new DpsError('INVALID_ARGUMENT', 'directories are nested too deeply', { exitCode })
 }
 
 export interface WalkFolderOptions extends AbortOptions {
@@ -155,7 +155,7 @@ export async function openEntry(
   if (root.kind === entry.kind && root.sizeBytes === entry.sizeBytes) return root
   throw new DpsError(
     'DATA_LOSS',
-    `'${entry.name}' is a ${root.kind} of ${root.sizeBytes} bytes, its folder claims a ${entry.kind} of ${entry.sizeBytes}`,
+    `'${entry.name}' is a ${root.kind} of ${root.sizeBytes} bytes, but its folder lists it as a ${entry.kind} of ${entry.sizeBytes} bytes`,
   )
 }
 

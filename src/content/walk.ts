@@ -100,7 +100,7 @@ export function notRoot(cid: CID): DpsError {
   return new DpsError(
     'INVALID_ARGUMENT',
     `${formatCid(cid)} is an inner manifest, not a file or directory`,
-    { hint: 'give the CID that publish printed' },
+    { hint: 'use the CID that publish printed' },
   )
 }
 

@@ -263,7 +263,7 @@ export function readCall(body: Buffer): CallHead & { message: Buffer } {
   const traceEnd = idEnd + (body[5] ?? 0)
   const end = traceEnd + (body[6] ?? 0)
   if (body.byteLength < end) {
-    throw new DpsError('INVALID_ARGUMENT', 'api: a call is shorter than its lengths say')
+    throw new DpsError('INVALID_ARGUMENT', 'api: truncated call frame')
   }
   return {
     timeoutMs: body.readUInt32BE(0),

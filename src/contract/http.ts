@@ -64,7 +64,7 @@ export function errorToJson(error: DpsError): ErrorJson {
 /** Converts JSON back into an error. Unknown codes become INTERNAL with the original message. */
 export function errorFromJson(json: unknown): DpsError {
   if (typeof json !== 'object' || json === null) {
-    return new DpsError('INTERNAL', `no error in the answer: ${JSON.stringify(json)}`)
+    return new DpsError('INTERNAL', `malformed error response: ${JSON.stringify(json)}`)
   }
   const { code, reason, message, hint, exitCode } = json as Record<string, unknown>
   return new DpsError(isErrorCode(code) ? code : 'INTERNAL', String(message ?? 'unknown error'), {

@@ -18,8 +18,9 @@ export function readDeviceFile(dataDir: string): DeviceFile {
   const file = deviceFileOf(dataDir)
   const { value, isCorrupt } = file.readSync()
   if (value !== undefined) return value
-  if (!isCorrupt) throw new DpsError('FAILED_PRECONDITION', 'this computer is no device')
-  throw file.corruptError('join again with a new code, after: dps-node device leave --force')
+  if (!isCorrupt)
+    throw new DpsError('FAILED_PRECONDITION', 'this computer is not set up as a device')
+  throw file.corruptError('to join again with a new code, first run: dps-node device leave --force')
 }
 
 /** Writes `device.json` and its mirror copy. */

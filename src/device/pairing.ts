@@ -58,14 +58,15 @@ export async function joinCluster(
       const { notice } = session
       const name = options.name ?? (notice.name || options.defaultName)
       const answer = await request(session, { ...hello, join: { secretHash, name } }, options)
-      if (answer.verdict === 'unknown') throw new DpsError('UNAUTHENTICATED', 'the code has ended')
+      if (answer.verdict === 'unknown')
+        throw new DpsError('UNAUTHENTICATED', 'the code is no longer valid')
       const device = { id, name, clusterId: notice.clusterId }
       await writeDeviceFile(dataDir, { ...device, token, nodes: mergeNodes(invited, notice.nodes) })
       return device
     })
   } catch (cause) {
     if (toDpsError(cause).code !== 'UNAUTHENTICATED') throw cause
-    throw new DpsError('NOT_FOUND', 'this code was used already, has expired or was removed', {
+    throw new DpsError('NOT_FOUND', 'this code has already been used, has expired or was revoked', {
       hint: 'on a node, create a new one with: dps-node device invite',
     })
   }
@@ -130,9 +131,9 @@ async function request(
   const { notice } = await withDeadline(REQUEST_TIMEOUT_MS, session.name, answer, options).catch(
     (cause) => {
       options.signal?.throwIfAborted()
-      throw session.lost('did not answer', cause)
+      throw session.lost('did not respond', cause)
     },
   )
   if (notice.verdict === 'accepted' || notice.verdict === 'unknown') return notice
-  throw new DpsError('UNAVAILABLE', `the node ${session.name} has failed: ${notice.message}`)
+  throw new DpsError('UNAVAILABLE', `the node ${session.name} reported an error: ${notice.message}`)
 }

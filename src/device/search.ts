@@ -73,9 +73,9 @@ export async function findNode(
   if (search.formatError !== undefined) throw search.formatError
   const named = nodes.slice(0, NAMED_MAX)
   const why = named.map((node) => `${nameOf(node)}: ${search.whyNot(node)}`).join(', ')
-  throw new DpsError('UNAVAILABLE', `no node of the drive can be reached (${why})`, {
+  throw new DpsError('UNAVAILABLE', `the drive is unreachable (${why})`, {
     reason: 'NODE_UNREACHABLE',
-    hint: 'check the network, and that a node is running; away from home, one node needs a public address',
+    hint: 'check your network connection and that a node is running; to connect from outside your local network, one node needs a public address',
   })
 }
 
@@ -114,7 +114,7 @@ class Search {
   }
 
   whyNot({ peerId }: KnownNode): string {
-    return this.#failures.get(peerId) ?? 'no answer'
+    return this.#failures.get(peerId) ?? 'no response'
   }
 
   async #tryAll(nodes: readonly KnownNode[], relay?: NodeSession): Promise<void> {
@@ -187,7 +187,7 @@ class Search {
         this.isUnknown = true
         this.#endAfter(BETTER_MS)
       }
-      const why = verdict === 'otherCluster' ? 'it is in another cluster now' : message
+      const why = verdict === 'otherCluster' ? 'now in a different cluster' : message
       throw new DpsError('UNAVAILABLE', why)
     } catch (error) {
       void line.close()
@@ -204,8 +204,8 @@ class Search {
 function whyOf(error: unknown): string {
   const { code, name } = Object(error) as NodeJS.ErrnoException
   if (code === 'ECONNREFUSED') return 'connection refused'
-  if (code === 'ENETUNREACH' || code === 'EHOSTUNREACH') return 'no route to it'
-  if (code === 'ENOTFOUND' || code === 'EAI_AGAIN') return 'its name is not found'
-  if (name === 'UnsupportedProtocolError') return 'it is starting'
+  if (code === 'ENETUNREACH' || code === 'EHOSTUNREACH') return 'no route to host'
+  if (code === 'ENOTFOUND' || code === 'EAI_AGAIN') return 'host name not found'
+  if (name === 'UnsupportedProtocolError') return 'still starting'
   return toDpsError(error).message.slice(0, 200)
 }

@@ -70,7 +70,7 @@ export class NodeSession {
     this.#watch = setInterval(() => {
       silentLooks = line.receivedBytes === receivedBytes ? silentLooks + 1 : 0
       receivedBytes = line.receivedBytes
-      if (silentLooks >= SILENT_LOOKS) void this.close(this.lost('has stopped answering'))
+      if (silentLooks >= SILENT_LOOKS) void this.close(this.lost('stopped responding'))
     }, LOOK_MS)
     void this.#follow(messages)
   }
@@ -95,7 +95,7 @@ export class NodeSession {
     try {
       return await this.line.openStream(DEVICE_API_PROTOCOL)
     } catch (cause) {
-      throw this.lost('accepts no connection', cause)
+      throw this.lost('is not accepting connections', cause)
     }
   }
 
@@ -128,7 +128,8 @@ export class NodeSession {
       for (;;) {
         const notice = decodeNotice(await messages.read())
         if (notice.verdict === 'unknown') return await this.close(removedError())
-        if (notice.verdict !== 'accepted') return await this.close(this.lost('refuses this device'))
+        if (notice.verdict !== 'accepted')
+          return await this.close(this.lost('rejected this device'))
         this.notice = notice.nodes.length > 0 ? notice : { ...notice, nodes: this.notice.nodes }
         this.onNotice?.()
       }
@@ -146,6 +147,6 @@ export function nameOf({ name, peerId }: KnownNode): string {
 /** Creates the UNAUTHENTICATED error for a device whose token has been revoked. */
 export function removedError(): DpsError {
   return new DpsError('UNAUTHENTICATED', 'this device was removed from its drive', {
-    hint: 'its files stay here; to join again with a new code, first run: dps-node device leave',
+    hint: 'local files are kept; to join again with a new code, first run: dps-node device leave',
   })
 }

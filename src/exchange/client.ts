@@ -142,7 +142,7 @@ export class ChunkClient implements Part {
       const smallMaxBytes = Math.min(sizeMaxBytes, SMALL_BLOCK_BYTES_MAX)
       const spaceBytes = Math.min(smallMaxBytes, Math.max(GUESSED_BYTES_MIN, 2 * expectedBytes))
       const block = await this.#batches.retrieve(peer, digestOf(cid), spaceBytes, options)
-      if (block === 'missing') throw new DpsError('NOT_FOUND', 'the chunk is not here')
+      if (block === 'missing') throw new DpsError('NOT_FOUND', 'the peer does not have the chunk')
       if (block !== 'alone' && block.byteLength <= sizeMaxBytes) return block
       try {
         return await this.#retrieveAlone(peer, cid, smallMaxBytes, options)
@@ -295,7 +295,7 @@ export class ChunkClient implements Part {
     const reply = await this.#calls.call(peer, METHOD.sync, request, repeatable(options))
     const runId = decodeSyncReply(reply.payload)
     if ([...runIds].every((each) => each === runId)) return
-    throw new DpsError('DATA_LOSS', 'it has restarted, and may have lost a part of the file')
+    throw new DpsError('DATA_LOSS', 'the peer has restarted and may have lost part of the file')
   }
 
   async #send(

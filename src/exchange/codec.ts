@@ -224,7 +224,10 @@ export function decodeRetrieveManyReply(
     sizesBytes.length !== count ||
     sizesBytes.reduce((sum, size) => sum + size, 0) !== bodyBytes
   ) {
-    throw new DpsError('INVALID_ARGUMENT', `${what}: its sizes don't match the request or the body`)
+    throw new DpsError(
+      'INVALID_ARGUMENT',
+      `${what}: the block sizes don't match the request or the body`,
+    )
   }
   return { sizesBytes, missing: decodeBits(what, missing, count), usersWait }
 }
@@ -270,7 +273,7 @@ export function decodeStoreRequest(bytes: Uint8Array): {
   )
   const { lease, sizesBytes } = wire
   if (!/^[!-~]+$/.test(lease) || lease.length > LEASE_CHARS_MAX) {
-    throw bad('store request: it names no transaction')
+    throw bad('store request: missing or invalid transaction name')
   }
   const digests = unpackDigests('store request', wire.digests, STORE_CHUNKS_MAX)
   if (sizesBytes.length !== digests.length) {
@@ -354,10 +357,10 @@ function fitted(addrs: readonly string[]): string[] {
 
 function peerFrom(what: string, peerId: string, addrs: string[]): PeerAddress {
   if (!/^[A-Za-z0-9]+$/.test(peerId) || peerId.length > PEER_ID_CHARS_MAX) {
-    throw bad(`${what}: no peer id to fetch from`)
+    throw bad(`${what}: missing or invalid source peer id`)
   }
   if (addrs.some((addr) => !addr.startsWith('/') || addr.length > ADDR_CHARS_MAX)) {
-    throw bad(`${what}: an address is not a multiaddr`)
+    throw bad(`${what}: invalid multiaddr`)
   }
   return { peerId, addrs }
 }
@@ -394,7 +397,7 @@ function packDigests(digests: readonly Digest[]): Uint8Array<ArrayBuffer> {
 function unpackDigests(what: string, packed: Uint8Array, countMax: number): Digest[] {
   const count = packed.byteLength / DIGEST_BYTES
   if (!Number.isInteger(count) || count < 1 || count > countMax) {
-    throw bad(`${what}: ${packed.byteLength} bytes of digests`)
+    throw bad(`${what}: invalid digest list of ${packed.byteLength} bytes`)
   }
   // Copy the digests, because the payload is a view of the network buffers and the digests outlive
   // the call.
@@ -415,7 +418,7 @@ function encodeBits(values: readonly boolean[]): Uint8Array<ArrayBuffer> {
 
 function decodeBits(what: string, bits: Uint8Array, count: number): boolean[] {
   if (bits.byteLength !== Math.ceil(count / 8)) {
-    throw bad(`${what}: ${bits.byteLength} bytes of bits for ${count} digests`)
+    throw bad(`${what}: a bitmap of ${bits.byteLength} bytes does not match ${count} digests`)
   }
   return Array.from({ length: count }, (_, index) => (bits[index >> 3]! & (1 << (index & 7))) !== 0)
 }
@@ -427,12 +430,12 @@ function codecOfKind(kind: ChunkKind): number {
 function kindFrom(what: string, codec: number): ChunkKind {
   if (codec === CODEC_RAW) return 'chunk'
   if (codec === CODEC_MANIFEST) return 'manifest'
-  throw bad(`${what}: unknown kind of chunk ${codec}`)
+  throw bad(`${what}: unknown chunk kind ${codec}`)
 }
 
 function digestFrom(what: string, digest: Uint8Array): Digest {
   if (digest.byteLength !== DIGEST_BYTES) {
-    throw bad(`${what}: a digest of ${digest.byteLength} bytes`)
+    throw bad(`${what}: invalid digest length of ${digest.byteLength} bytes`)
   }
   return new Uint8Array(digest)
 }

@@ -184,7 +184,9 @@ export class PeerLeases {
     const transactions = this.#transactionsOf(peer)
     if (!transactions.has(transaction) && transactions.size >= this.#transactionsPerPeerMax) {
       const what = `peer ${peer} has ${transactions.size} unfinished transactions on this node`
-      return new DpsError('RESOURCE_EXHAUSTED', what, { hint: 'try again when some have ended' })
+      return new DpsError('RESOURCE_EXHAUSTED', what, {
+        hint: 'try again when some of them have finished',
+      })
     }
     if (isMember) return undefined
     let bytes = sizeBytes
@@ -192,8 +194,8 @@ export class PeerLeases {
     if (bytes <= freeBytes) return undefined
     return new DpsError(
       'RESOURCE_EXHAUSTED',
-      `the unfinished transactions of peer ${peer} would take ${bytes} bytes; ${freeBytes} are free`,
-      { hint: 'free space on the disk of that node, or run there: dps-node gc' },
+      `the unfinished transactions of peer ${peer} would use ${bytes} bytes, but only ${freeBytes} are free`,
+      { hint: 'free up disk space on that node, or run there: dps-node gc' },
     )
   }
 

@@ -97,7 +97,8 @@ export class RetrieveBatches {
     let callers = live.length
     for (const each of live) {
       each.onAbort = () => {
-        if (--callers === 0) controller.abort(new DpsError('CANCELLED', 'no longer needed'))
+        if (--callers === 0)
+          controller.abort(new DpsError('CANCELLED', 'the request is no longer needed'))
       }
     }
     const digests = live.map(({ digest }) => digest)

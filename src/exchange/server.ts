@@ -203,7 +203,7 @@ export class ChunkServer implements Part {
       )
     }
     if (bodyBytes > 0 && !stores) {
-      throw new DpsError('INVALID_ARGUMENT', `${method} requests have no body`)
+      throw new DpsError('INVALID_ARGUMENT', `${method} requests must not have a body`)
     }
   }
 
@@ -239,7 +239,7 @@ export class ChunkServer implements Part {
     if (isReferred && !(await this.#present(peer, [digest], { signal }))[0])
       await offers?.whenOffered(digest, { signal })
     const [mayRead] = await this.#mayRead(peer, [digest], { signal })
-    if (!mayRead) throw new DpsError('NOT_FOUND', 'the chunk is not here')
+    if (!mayRead) throw new DpsError('NOT_FOUND', 'this node does not have the chunk')
     const helper = terms && referrals?.refer(digest, peer, terms)
     if (helper !== undefined) return { payload: encodeRetrieveReply(false, helper) }
     try {
@@ -268,7 +268,7 @@ export class ChunkServer implements Part {
       if (bytes.byteLength > limit) {
         throw new DpsError(
           'RESOURCE_EXHAUSTED',
-          `the chunk has ${bytes.byteLength} bytes; the request allows ${limit}`,
+          `the chunk is ${bytes.byteLength} bytes, but the request allows only ${limit}`,
         )
       }
       grant.adjust(bytes.byteLength)
@@ -314,7 +314,7 @@ export class ChunkServer implements Part {
     const request = decodeStoreRequest(call.payload)
     const sizeBytes = request.chunks.reduce((sum, chunk) => sum + chunk.sizeBytes, 0)
     if (sizeBytes !== body.byteLength) {
-      const what = `store: ${body.byteLength} bytes for chunks of ${sizeBytes} bytes`
+      const what = `store: the body is ${body.byteLength} bytes, but the chunks total ${sizeBytes} bytes`
       throw new DpsError('INVALID_ARGUMENT', what)
     }
     const { lease, transactionBytes } = await leases.leaseOf(peer, request.lease, sizeBytes, {

@@ -171,11 +171,11 @@ export class SessionProviders {
     if (size === 0) {
       return new DpsError('NOT_FOUND', `no peer that has ${name} was found in ${seconds} s`, {
         hint:
-          whyNoPeers ?? 'check that a peer with this content is running and connected to the swarm',
+          whyNoPeers ?? 'check that a machine with this file is running and connected to the swarm',
       })
     }
     if (reached === size && cause?.code === 'NOT_FOUND') {
-      const who = size === 1 ? "the only peer doesn't have" : `none of ${size} peers has`
+      const who = size === 1 ? "the only peer doesn't have" : `none of the ${size} peers has`
       return new DpsError('NOT_FOUND', `${who} ${name}`, { cause })
     }
     return new DpsError(

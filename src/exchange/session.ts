@@ -242,7 +242,7 @@ export class FetchSession {
     if (this.#closing.signal.aborted) return Promise.reject(closed())
     const sizeMaxBytes = ref.sizeBytes ?? into?.byteLength ?? SIZE_MAX_BYTES
     if (into !== undefined && sizeMaxBytes > into.byteLength) {
-      const what = `a buffer of ${into.byteLength} bytes is too small for a chunk of ${sizeMaxBytes}`
+      const what = `a buffer of ${into.byteLength} bytes is too small for a chunk of ${sizeMaxBytes} bytes`
       return Promise.reject(new DpsError('INVALID_ARGUMENT', what))
     }
     return new Promise((resolve, reject) => {
@@ -607,14 +607,14 @@ export class FetchSession {
     this.#components.reputation.failed(peer.peerId)
     if (peer.dropped) return
     if (!peer.failed(performance.now())) return
-    this.#log.debug({ peer: peer.peerId, why }, 'stopped asking a provider')
+    this.#log.debug({ peer: peer.peerId, why }, 'stopped using a provider')
     this.#providers.drop(peer)
   }
 
   #drop(peer: SessionPeer, offence: Offence, why: string): void {
     this.#components.reputation.report(peer.peerId, offence)
     if (peer.dropped) return
-    this.#log.warn({ peer: peer.peerId, why }, 'stopped asking a provider')
+    this.#log.warn({ peer: peer.peerId, why }, 'stopped using a provider')
     this.#providers.drop(peer)
   }
 
@@ -637,9 +637,9 @@ export class FetchSession {
       const silent = attempt.peer.deliveredAtMs <= attempt.sample.sentMs
       const isFirst = !attempt.hedge && !attempt.isReferred
       if (bytes !== undefined && isFirst && this.#overdue(attempt, now) && silent) {
-        this.#peerFailed(attempt.peer, 'it did not answer')
+        this.#peerFailed(attempt.peer, 'it did not respond')
       }
-      attempt.controller.abort(new DpsError('CANCELLED', 'no longer needed'))
+      attempt.controller.abort(new DpsError('CANCELLED', 'the request is no longer needed'))
     }
     if (this.#jobs.size === 0) {
       clearInterval(this.#timer)
@@ -787,7 +787,7 @@ export class FetchSession {
     if (other === undefined) return
     this.#log.debug(
       { peer: other.peerId, cid: formatCid(job.cid) },
-      'a request is slow, asking another provider too',
+      'a request is slow; also sending it to another provider',
     )
     this.#attempt(job, other, 'hedge', nowMs)
   }

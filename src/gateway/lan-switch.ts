@@ -91,9 +91,13 @@ export class LanSwitch {
     return this.#changes.run(async () => {
       if (!this.#isAlwaysOpen) return isOn ? this.#open(options) : this.#close()
       if (isOn) return
-      throw new DpsError('FAILED_PRECONDITION', 'api.listen keeps the drive open to others', {
-        hint: 'run this and restart the node: dps-node config set api.listen 127.0.0.1:4180',
-      })
+      throw new DpsError(
+        'FAILED_PRECONDITION',
+        'the api.listen setting keeps the drive open to other machines',
+        {
+          hint: 'run this and restart the node: dps-node config set api.listen 127.0.0.1:4180',
+        },
+      )
     })
   }
 
@@ -125,7 +129,7 @@ export class LanSwitch {
     await this.#move(false)
     await this.#init.save(false).catch((cause) => {
       const { code, message } = toDpsError(cause)
-      const what = `the drive is closed to the network only until the next start: ${message}`
+      const what = `network access is off, but only until the node restarts: ${message}`
       throw new DpsError(code, what, { cause })
     })
   }

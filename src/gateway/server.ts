@@ -563,7 +563,7 @@ export class ApiServer implements Part {
     }
     this.#port = await this.#listener.listen(this.#lan.host, this.#wantedPort)
     // Logged as `debug`, because the start command prints the address on stdout.
-    this.#log.debug({ url: this.url }, 'the API listens')
+    this.#log.debug({ url: this.url }, 'the API is listening')
     if (this.#lan.isOpen || this.#isS3ForOthers) this.#certificates?.start()
     await this.#indexer?.start()
   }
@@ -573,7 +573,7 @@ export class ApiServer implements Part {
    * their connections are closed.
    */
   async stop(): Promise<void> {
-    const hint = 'run it again when the node is back: what was done is kept'
+    const hint = 'try again when the node is back; the progress so far is kept'
     this.#isStopping = true
     this.#runner.stop(
       new DpsError('UNAVAILABLE', 'the node is stopping', { reason: 'NODE_STOPPING', hint }),

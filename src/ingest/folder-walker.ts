@@ -134,12 +134,12 @@ export class FolderWalker {
     } catch (error) {
       return this.#leaveOut(path, error)
     }
-    return this.#notice('SKIPPED', path, 'is neither file, folder nor symlink')
+    return this.#notice('SKIPPED', path, 'is not a regular file, folder or symlink')
   }
 
   #notText(path: string, what: string): undefined {
     this.failed++
-    return this.#notice('INVALID_ARGUMENT', path, `left out: its ${what} is not UTF-8`)
+    return this.#notice('INVALID_ARGUMENT', path, `was skipped: its ${what} is not valid UTF-8`)
   }
 
   #notice(code: string, local: string, text: string): undefined {

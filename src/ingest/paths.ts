@@ -32,24 +32,24 @@ export async function checkSource(
     throw pathError(path, error)
   })
   if (source.dev !== '' && (String(stats.dev) !== source.dev || String(stats.ino) !== source.ino)) {
-    throw new DpsError('FAILED_PRECONDITION', `the node sees another file at ${path}`, {
+    throw new DpsError('FAILED_PRECONDITION', `the node sees a different file at ${path}`, {
       reason: 'NEEDS_UPLOAD',
-      hint: 'upload its bytes instead',
+      hint: 'upload the file instead',
     })
   }
   if (stats.isSymbolicLink()) {
     throw new DpsError('INVALID_ARGUMENT', `${path} is a symlink`, {
-      hint: 'symlinks are stored inside folders, never followed: name its target',
+      hint: 'symlinks are never followed and are stored only as part of a folder; specify the target instead',
     })
   }
   if (stats.isDirectory() && !recursive) {
     throw new DpsError('INVALID_ARGUMENT', `${path} is a folder`, {
-      hint: `${verb} it with what is in it: -r`,
+      hint: `${verb} it with its contents: -r`,
     })
   }
   if (!stats.isDirectory() && !stats.isFile()) {
     throw new DpsError('INVALID_ARGUMENT', `${path} is neither a file nor a folder`, {
-      hint: `pipe its bytes in, and ${verb} "-" instead`,
+      hint: `pipe its data to standard input and ${verb} "-" instead`,
     })
   }
   return { path, stats }
@@ -68,11 +68,11 @@ export function leftOut(path: string, error: unknown): Notice {
   // call errors.
   if (!(cause instanceof Error && 'syscall' in cause)) throw error
   if (code === 'NOT_FOUND') {
-    const message = `${readable} was deleted while its folder was read`
+    const message = `${readable} was deleted while its folder was being read`
     return { type: 'notice', code: 'CHANGED', message, path: readable }
   }
   if (code !== 'PERMISSION_DENIED') throw pathError(path, error)
-  const message = `${readable} left out: permission denied`
+  const message = `${readable} was skipped: permission denied`
   return { type: 'notice', code, message, path: readable }
 }
 

@@ -134,6 +134,6 @@ async function readPatterns(path: string): Promise<IgnorePatterns> {
   // editors don't.
   const text = new TextDecoder().decode(bytes).normalize()
   const [line] = tooComplexLines(text)
-  if (line !== undefined) throw refusal(`has too many wildcards in line ${line}`)
+  if (line !== undefined) throw refusal(`has too many wildcards on line ${line}`)
   return new IgnorePatterns(text)
 }

@@ -97,18 +97,18 @@ export function levelError(error: unknown, what: string, hint?: string): DpsErro
     return new DpsError('FAILED_PRECONDITION', `${what} is in use by another process`, {
       cause: error,
       exitCode: EXIT_IN_USE,
-      hint: 'stop the other node, or give this one another --data-dir',
+      hint: 'stop the other node, or use a different --data-dir for this one',
     })
   }
   if (isDiskFull(error)) {
     return new DiskFullError(`${what}: the disk is full`, {
       cause: error,
-      hint: 'free space on that disk, then try again',
+      hint: 'free up space on that disk, then try again',
     })
   }
   const missing = requirementMissingInUse(detail)
   if (missing !== undefined) {
-    const why = `the file system that holds its tables doesn't support ${missing.feature}`
+    const why = `the file system that stores its files doesn't support ${missing.feature}`
     return new DpsError('UNAVAILABLE', `${what} can't be read: ${why}`, {
       cause: error,
       hint: remedyFor(missing),

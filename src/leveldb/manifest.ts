@@ -94,7 +94,7 @@ export async function readManifest(path: string): Promise<LevelManifest> {
   const current = await readIfThere(join(path, 'CURRENT'))
   if (current === undefined) return without('its file CURRENT is missing')
   const name = /^(MANIFEST-\d+)\n$/.exec(current.toString())?.[1]
-  if (name === undefined) return without('its file CURRENT names no MANIFEST')
+  if (name === undefined) return without('its file CURRENT does not point to a MANIFEST')
   const file = await readIfThere(join(path, name))
   if (file === undefined) return without(`its file ${name} is missing`, name)
   const log = readLevelLog(file)

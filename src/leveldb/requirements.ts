@@ -23,8 +23,8 @@ const LOCKS: Requirement = {
   feature: 'file locks',
   remedy: 'mount it with local locks (NFS: nolock; SMB: nobrl), and use it from one machine only',
 }
-const RENAME: Requirement = { feature: 'replacing a file by renaming another' }
-const SYNC: Requirement = { feature: 'flushing files and folders to the disk (fsync)' }
+const RENAME: Requirement = { feature: 'renaming a file over an existing one' }
+const SYNC: Requirement = { feature: 'flushing files and folders to disk (fsync)' }
 
 /**
  * Matches the errors that a file system returns for an unsupported call. A full, read-only or

@@ -82,7 +82,7 @@ export async function connect(
   if ('token' in options && !('url' in options))
     throw new DpsError(
       'INVALID_ARGUMENT',
-      "a token needs a url: without one, the client has the owner's rights",
+      "a token requires a url; without one, the client would have the owner's permissions",
     )
   const named = 'url' in options || options.dataDir ? options : (fromEnvironment() ?? options)
   const open = async (signal: AbortSignal) => {
@@ -116,13 +116,13 @@ async function remote({
   onStale,
 }: RemoteNodeOptions): Promise<ApiClient> {
   if (!isNodeUrl(url)) {
-    throw new DpsError('INVALID_ARGUMENT', `'${url}' is not the address of a node`, {
+    throw new DpsError('INVALID_ARGUMENT', `'${url}' is not a valid node address`, {
       hint: 'for example: https://192.168.1.5:4180',
     })
   }
   if (!token) {
-    throw new DpsError('INVALID_ARGUMENT', `the node at ${url} needs a token`, {
-      hint: 'create one there with: dps-node token create',
+    throw new DpsError('INVALID_ARGUMENT', `the node at ${url} requires a token`, {
+      hint: 'create one on that node with: dps-node token create',
     })
   }
   const tls = sharedKey

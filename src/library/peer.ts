@@ -57,7 +57,8 @@ export class EmbeddedPeer extends ApiClient {
  */
 export async function startPeer(options: EmbeddedPeerOptions): Promise<EmbeddedPeer> {
   // Otherwise the peer would take over ~/.dps.
-  if (!options?.dataDir) throw new DpsError('INVALID_ARGUMENT', 'a peer needs a dataDir')
+  if (!options?.dataDir)
+    throw new DpsError('INVALID_ARGUMENT', 'dataDir is required to start a peer')
   const given = Object.entries(options.settings ?? {}).filter(([, value]) => value !== undefined)
   const flags = Object.fromEntries(
     given.map(([key, value]) => [key, parseSettingValue(key, value)]),
@@ -66,7 +67,7 @@ export async function startPeer(options: EmbeddedPeerOptions): Promise<EmbeddedP
   // The peer would store its files in a separate cluster that no command would ever open.
   if (isDevice(settings.dataDir)) {
     throw new DpsError('FAILED_PRECONDITION', `${settings.dataDir} belongs to a device`, {
-      hint: 'use its drive with connect(), or choose another dataDir',
+      hint: 'use connect() to access its drive, or choose another dataDir',
     })
   }
   const isUnset = (key: string) => sources.get(key) === 'default'

@@ -172,7 +172,7 @@ export class LocalWriter {
     const stats = statOf(path)
     if (stats !== undefined && (!replaces || stats.isDirectory())) return inTheWay().message
     if (!mayLeadOut && !(await staysInside(this.#root, link))) {
-      return `the symlink may lead out of the folder: ${link.target}`
+      return `the symlink may point outside the folder: ${link.target}`
     }
     if (stats?.isSymbolicLink() && (await hasTarget(path, link.target))) return undefined
     if (stats !== undefined) await rm(localPath(path))
@@ -182,7 +182,7 @@ export class LocalWriter {
       return undefined
     } catch (error) {
       // Windows requires a privilege for symlinks.
-      if (isUnsupported(error)) return 'this system refuses to make symlinks'
+      if (isUnsupported(error)) return 'this system does not allow creating symlinks'
       throw error
     }
   }
@@ -231,7 +231,9 @@ export async function saveFile(
   const writer = new LocalWriter(dirname(path))
   const beforeRename = () => {
     if (force || statOf(path) === undefined) return
-    throw new DpsError('ALREADY_EXISTS', `${path} exists`, { hint: 'overwrite it with: --force' })
+    throw new DpsError('ALREADY_EXISTS', `${path} already exists`, {
+      hint: 'overwrite it with: --force',
+    })
   }
   try {
     await write(temporary)
@@ -280,7 +282,7 @@ async function hasTarget(path: string, target: string): Promise<boolean> {
 
 /** Returns the ALREADY_EXISTS error for a name that is taken by another entry. */
 export function inTheWay(): DpsError {
-  return new DpsError('ALREADY_EXISTS', 'something else with this name is in the way')
+  return new DpsError('ALREADY_EXISTS', 'another file or folder with this name is in the way')
 }
 
 /** Calls fsync, and ignores the EINVAL or ENOTSUP of file systems that do not support it. */
@@ -343,7 +345,7 @@ export function localError(path: string, error: unknown): unknown {
   return new DpsError(code, withPath(message, path), {
     cause: error,
     ...(isFull && {
-      hint: 'free space on that disk and repeat the command, or write to another disk',
+      hint: 'free up space on that disk and run the command again, or write to another disk',
     }),
     exitCode: 1,
   })

@@ -27,9 +27,13 @@ export async function* readSteadily(path: string): AsyncGenerator<Uint8Array> {
     const again = createHash('sha256')
     for await (const piece of piecesOf(file, sizeBytes)) again.update(piece)
     if (again.digest().equals(hash.digest())) return
-    throw new DpsError('FAILED_PRECONDITION', `${readableName(path)} changed while it was read`, {
-      hint: 'put it again when no program writes to it',
-    })
+    throw new DpsError(
+      'FAILED_PRECONDITION',
+      `${readableName(path)} changed while it was being read`,
+      {
+        hint: 'try again when no program is writing to it',
+      },
+    )
   } finally {
     await file.close()
   }

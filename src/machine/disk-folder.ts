@@ -58,10 +58,10 @@ export async function machineOfFolder(folder: string): Promise<string | undefine
 export async function checkFolder(folder: string, machine: string, hasChunks: boolean) {
   const names = await readdir(folder).catch((cause: NodeJS.ErrnoException) => {
     const isMissing = cause.code === 'ENOENT'
-    const what = isMissing ? `there is no folder ${folder}` : `${folder} can't be read`
+    const what = isMissing ? `the folder ${folder} does not exist` : `${folder} can't be read`
     throw new DpsError(isMissing ? 'NOT_FOUND' : 'FAILED_PRECONDITION', what, {
       cause,
-      hint: 'mount the disk, and name an empty folder on it',
+      hint: 'mount the disk and specify an empty folder on it',
       exitCode: 1,
     })
   })
@@ -69,9 +69,13 @@ export async function checkFolder(folder: string, machine: string, hasChunks: bo
   if (owner === machine) return
   const hasIdentity = await stat(join(memberDirOf(folder), 'identity.key')).catch(() => undefined)
   if (owner !== undefined || hasIdentity) {
-    throw new DpsError('FAILED_PRECONDITION', `${folder} has the drive of another installation`, {
-      hint: `to continue with that drive, name all of its disks: dps-node disk restore ${shellWord(folder)}`,
-    })
+    throw new DpsError(
+      'FAILED_PRECONDITION',
+      `${folder} contains a drive from another installation`,
+      {
+        hint: `to continue with that drive, specify all of its disks: dps-node disk restore ${shellWord(folder)}`,
+      },
+    )
   }
   const isForeign = async (name: string) =>
     OWN_NAMES.includes(name)
@@ -81,7 +85,7 @@ export async function checkFolder(folder: string, machine: string, hasChunks: bo
   if (foreign === undefined) return
   const what = `${folder} is not empty: it contains ${JSON.stringify(foreign)}`
   throw new DpsError('FAILED_PRECONDITION', what, {
-    hint: `make a folder for dps-node: mkdir ${shellWord(join(folder, 'dps'))}`,
+    hint: `create a folder for dps-node: mkdir ${shellWord(join(folder, 'dps'))}`,
   })
 }
 
@@ -143,7 +147,7 @@ export async function checkFileSystem(folder: string): Promise<void> {
   // On Windows, the mode is meaningless, and additional drives are accessible to all users by
   // default.
   if (process.platform !== 'win32') return
-  const message = `${folder} can't keep a folder private, so other users could read the keys of the drive`
+  const message = `${folder} does not support private folders, so other users could read the drive's keys`
   throw new DpsError('FAILED_PRECONDITION', message, {
     hint: 'use a file system with Unix permissions, such as ext4, XFS, Btrfs or APFS',
   })
@@ -204,7 +208,7 @@ export async function watchOwnDisk(
 
 /** Returns the NOT_FOUND error for a protected disk that is not mounted or has been replaced. */
 export function missingDisk(folder: string): DpsError {
-  return new DpsError('NOT_FOUND', `the disk of ${folder} is missing`, {
-    hint: `mount it again. If it has failed, mount a new one there, and run: dps-node disk add ${shellWord(folder)}`,
+  return new DpsError('NOT_FOUND', `the disk for ${folder} is missing`, {
+    hint: `mount it again. If it has failed, mount a new disk there and run: dps-node disk add ${shellWord(folder)}`,
   })
 }

@@ -71,7 +71,7 @@ export async function prepareRestore(
   const unknown = folders.find((_, at) => machines[at] === undefined)
   if (unknown !== undefined) {
     throw new DpsError('NOT_FOUND', `${unknown} is not a protected disk`, {
-      hint: 'mount the disk, and name the folder that contains "machine" and "member"',
+      hint: 'mount the disk and specify the folder that contains "machine" and "member"',
       exitCode: 1,
     })
   }
@@ -86,8 +86,8 @@ export async function prepareRestore(
     }
   }
   if (!files.has('identity.key') && !files.has('identity.key.copy')) {
-    throw new DpsError('DATA_LOSS', 'none of these disks has the identity of their machine', {
-      hint: 'copy the files out, naming the folder "member" of each disk: dps-node salvage DIR --to OUT',
+    throw new DpsError('DATA_LOSS', "none of these disks contains the machine's identity key", {
+      hint: 'to recover the files, pass the "member" folder of each disk to: dps-node salvage DIR --to OUT',
     })
   }
   return async (dataDir, { force }) => {

@@ -102,7 +102,7 @@ export class MemberProcess {
       this.running = undefined
       if (this.#isStopped) return
       if (failure.message !== this.failure?.message)
-        log.error({ err: failure }, 'a disk has stopped')
+        log.error({ err: failure }, 'a disk has stopped working')
       this.failure = failure
       if (performance.now() - startedMs > RETRY_MS_MAX) this.#retryMs = RETRY_MS_MIN
       this.#timer = setTimeout(() => this.start(), this.#retryMs)
@@ -111,9 +111,7 @@ export class MemberProcess {
     }
     child.on('error', (error) => child.pid === undefined && ended(toDpsError(error)))
     child.on('exit', (code, signal) =>
-      ended(
-        reported ?? new DpsError('UNAVAILABLE', `its process has ended with ${signal ?? code}`),
-      ),
+      ended(reported ?? new DpsError('UNAVAILABLE', `its process exited with ${signal ?? code}`)),
     )
   }
 

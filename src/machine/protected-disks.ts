@@ -180,7 +180,7 @@ export class ProtectedDisks {
       ],
       onError: (err) => {
         this.#failure = toDpsError(err)
-        this.#log.debug({ err }, 'could not set up the protected disks; trying again')
+        this.#log.debug({ err }, 'could not set up the protected disks; retrying')
       },
     })
   }
@@ -200,7 +200,7 @@ export class ProtectedDisks {
     const { value, isCorrupt, repair } = await file.read()
     // The markers on the disks are enough to rebuild the list.
     if (isCorrupt)
-      this.#log.error(`${file.path} is corrupt; add each disk again: dps-node disk add DIR`)
+      this.#log.error(`${file.path} is damaged; add each disk again: dps-node disk add DIR`)
     const warning = await repair()
     if (warning !== undefined) this.#log.warn(warning)
     this.#list = value ?? this.#list
@@ -293,18 +293,24 @@ export class ProtectedDisks {
     const { path, peerId = '' } = disk
     const { failure } = this.#processes.get(path) ?? {}
     if (failure?.code === 'NOT_FOUND') return failure
-    const hint = `check the disk, and that no other node uses it. To replace it, add a new one, and then run: dps-node disk retire ${shellWord(path)}`
+    const hint = `check the disk and make sure that no other node is using it. To replace it, add a new disk and then run: dps-node disk retire ${shellWord(path)}`
     if (failure !== undefined)
-      return new DpsError('UNAVAILABLE', `the disk of ${path} doesn't work: ${failure.message}`, {
-        hint,
-      })
+      return new DpsError(
+        'UNAVAILABLE',
+        `the disk for ${path} is not working: ${failure.message}`,
+        {
+          hint,
+        },
+      )
     const refusal = this.#refusalOf(disk)
     if (refusal !== undefined || !this.#processes.has(path)) return refusal
     const { diskTroubleMs, machine } = this.#components.reports.of(peerId) ?? {}
     const isSilent = this.#recordOf(disk)?.state === 'offline'
     const isFailing = diskTroubleMs !== undefined || machine?.disks[0]?.state === 'failing'
     if (!isSilent && !isFailing) return undefined
-    return new DpsError('UNAVAILABLE', `the disk of ${path} is damaged or doesn't answer`, { hint })
+    return new DpsError('UNAVAILABLE', `the disk for ${path} is damaged or not responding`, {
+      hint,
+    })
   }
 
   /**
@@ -324,9 +330,11 @@ export class ProtectedDisks {
     const { disks } = this.#list
     const problems = disks.flatMap((disk) => this.#problemOf(disk) ?? [])
     for (const { peerId, diskPath = '' } of this.#unlisted()) {
-      const hint = `mount it, and add it again. If it is lost for good: dps-node disk retire ${diskIdOfMember(peerId)}`
+      const hint = `mount it and add it again. If it is permanently lost, run: dps-node disk retire ${diskIdOfMember(peerId)}`
       problems.push(
-        new DpsError('NOT_FOUND', `the former disk of ${diskPath} is missing`, { hint }),
+        new DpsError('NOT_FOUND', `the disk that was previously at ${diskPath} is missing`, {
+          hint,
+        }),
       )
     }
     const used = new Map(this.#hostDrives.map((drive) => [drive, this.#dataDir]))
@@ -382,7 +390,7 @@ export class ProtectedDisks {
         if (performance.now() > untilMs) {
           const why = this.#failure ? `: ${this.#failure.message}` : ''
           throw new DpsError('DEADLINE_EXCEEDED', `the disks are not in use yet${why}`, {
-            hint: 'the node keeps trying; see: dps-node status',
+            hint: 'the node will keep trying; see: dps-node status',
           })
         }
         await delay(POLL_MS, options)
@@ -402,7 +410,7 @@ export class ProtectedDisks {
     for (const disk of own) {
       if (disk.state !== 'ok' && disk.state !== 'full') {
         throw new DpsError('FAILED_PRECONDITION', `${disk.path} is ${disk.state}`, {
-          hint: 'first bring it back, or retire it; see: dps-node disk ls',
+          hint: 'bring it back online or retire it first; see: dps-node disk ls',
         })
       }
       ;((await isOnDriveOf(disk.path, [this.#dataDir])) ? hostDisks : legacy).push(disk)
@@ -414,7 +422,7 @@ export class ProtectedDisks {
     const fresh = paths.filter((path) => working.every((disk) => disk.path !== path))
     if (fresh.length + working.length === 0) {
       throw new DpsError('FAILED_PRECONDITION', 'this node has only one physical disk', {
-        hint: 'mount another one, and name an empty folder on it: dps-node disk protect /mnt/second/dps',
+        hint: 'mount another disk and specify an empty folder on it: dps-node disk protect /mnt/second/dps',
       })
     }
     const running = [...this.#processes].flatMap(([path, { running }]) =>
@@ -436,7 +444,7 @@ export class ProtectedDisks {
       if (!isKnown && limit === 0)
         throw unknownSizeError(
           path,
-          'repeat the command, and set the space that it may use with --capacity SIZE',
+          'run the command again with --capacity SIZE to set how much space may be used',
         )
       diskBytes.push(former ? roomOf(former) : Math.min(freeBytes, limit || Infinity))
       const number = Math.max(0, ...[...this.#list.disks, ...added].map((each) => each.number)) + 1
@@ -456,18 +464,18 @@ export class ProtectedDisks {
     if (runtime === undefined) {
       throw new DpsError(
         'FAILED_PRECONDITION',
-        'protected disks need a running node with a network',
+        'protected disks require a running node with networking enabled',
         {
-          hint: 'start it, in any mode but local_only: dps-node start',
+          hint: 'start the node in any mode except local_only: dps-node start',
         },
       )
     }
     if (readFeatureLevel(await cluster.metadata.read(options)) < FEATURE_LEVEL) {
       throw new DpsError(
         'FAILED_PRECONDITION',
-        'some members of the cluster run an older dps-node',
+        'some cluster members are running an older version of dps-node',
         {
-          hint: 'see which ones must be updated: dps-node cluster status',
+          hint: 'to see which ones need updating, run: dps-node cluster status',
         },
       )
     }
@@ -486,10 +494,12 @@ export class ProtectedDisks {
     const { members } = this.#components
     const filesBytes = this.#filesBytes()
     if (filesBytes === undefined)
-      throw new DpsError('UNAVAILABLE', 'the node is still reading the state of the cluster')
+      throw new DpsError('UNAVAILABLE', 'the node is still loading the cluster state')
     if (filesBytes <= usableBytes || !runsOnOneMachine(members.records)) return
-    const message = `these disks can protect ${humanBytes(usableBytes)}, and the drive has ${humanBytes(filesBytes)} with its versions and trash`
-    throw new DpsError('RESOURCE_EXHAUSTED', message, { hint: 'add another disk, or free space' })
+    const message = `these disks can protect only ${humanBytes(usableBytes)}, but the drive holds ${humanBytes(filesBytes)} including earlier versions and trash`
+    throw new DpsError('RESOURCE_EXHAUSTED', message, {
+      hint: 'add another disk, or free up space',
+    })
   }
 
   async #describe(options: AbortOptions): Promise<string> {
@@ -499,12 +509,12 @@ export class ProtectedDisks {
     const { hostStores } = await this.#layout(options)
     const how =
       needed === 1
-        ? `Each file gets ${plural(shards, 'copy', 'copies')} on different disks`
-        : `Files are spread over ${shards} disks with the erasure code ${needed}+${shards - needed}, and take ${shards / needed} times their size`
-    const host = hostStores ? '' : '. The system disk keeps only the names'
+        ? `Each file is stored as ${plural(shards, 'copy', 'copies')} on different disks`
+        : `Files are spread over ${shards} disks with ${needed}+${shards - needed} erasure coding, and take up ${shards / needed} times their size`
+    const host = hostStores ? '' : '. The system disk stores only metadata'
     const two =
       this.#list.disks.length === 1
-        ? '. If one of the two disks fails, the drive waits for one command'
+        ? '. If one of the two disks fails, you will need to run a recovery command before the drive can continue'
         : ''
     return how + host + two
   }
@@ -549,7 +559,7 @@ export class ProtectedDisks {
     const isBusy = isWorking && (!isMember || (await this.#legacyDisks(options)).length > 0)
     if (this.#retiring !== undefined || isBusy) {
       throw new DpsError('FAILED_PRECONDITION', 'the disks are still being set up or changed', {
-        hint: 'wait until that is done; see: dps-node status',
+        hint: 'wait for that to finish; see: dps-node status',
       })
     }
     this.#retiring = disk
@@ -569,7 +579,10 @@ export class ProtectedDisks {
     const reason = isWorking
       ? 'the other disks have confirmed all of its files'
       : 'it is missing or has failed'
-    this.#log.warn({ disk: path, reason }, isWorking ? 'erasing a retired disk' : 'gave up a disk')
+    this.#log.warn(
+      { disk: path, reason },
+      isWorking ? 'erasing a retired disk' : 'removed a disk without erasing it',
+    )
     if (isWorking) await eraseFolder(path)
     yield { path, movedBytes, isEmpty: true }
   }
@@ -720,7 +733,7 @@ export class ProtectedDisks {
       if (code !== 'FAILED_PRECONDITION' && code !== 'PERMISSION_DENIED') throw cause
       const error = new DpsError(
         code,
-        `the disk of ${disk.path} has another drive, or was locked out: ${message}`,
+        `the disk for ${disk.path} belongs to a different drive or has been locked out: ${message}`,
         {
           cause,
           hint: 'to continue with the drive that is on the disks, see: dps-node disk restore --help',
@@ -863,6 +876,6 @@ function roomOf({ usedBytes, leftBytes }: DiskInfo): number {
 function sameDrive(folder: string, other: string): DpsError {
   const message = `${folder} is on the same physical disk as ${other}, so they would fail together`
   return new DpsError('FAILED_PRECONDITION', message, {
-    hint: 'check that the disk is mounted, and use only one folder of each disk; see: dps-node disk ls',
+    hint: 'check that the disk is mounted, and use only one folder per disk; see: dps-node disk ls',
   })
 }

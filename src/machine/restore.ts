@@ -52,14 +52,14 @@ export async function rejoin(input: RejoinInput, options: AbortOptions): Promise
       if (missing.length > 0 && !force) {
         const names = missing.map(({ name, peerId }) => name || peerId).join(' and ')
         throw new DpsError('FAILED_PRECONDITION', `the drive can't continue without ${names}`, {
-          hint: 'name all disks, and start the other machines. To give up the changes and files that only these have, add: --force',
+          hint: 'specify all disks and start the other machines. To discard the changes and files that exist only there, add: --force',
         })
       }
       await member.client.cluster.recover({ force: true }, options)
       return member
     }
     const why =
-      refusal === undefined ? 'none of the disks has the drive' : toDpsError(refusal).message
+      refusal === undefined ? 'none of the disks contains the drive' : toDpsError(refusal).message
     throw new DpsError('UNAVAILABLE', why)
   }
 }

@@ -118,7 +118,8 @@ export class ContentReader {
           missing = Math.min(SPAN_BYTES, length - done * SPAN_BYTES)
         }
       }
-      if (done < arriving.length) throw new DpsError('DATA_LOSS', `${cid} is shorter than its size`)
+      if (done < arriving.length)
+        throw new DpsError('DATA_LOSS', `${cid} is shorter than its recorded size`)
     }
     this.#link.call(load).catch((error) => {
       for (const { reject } of arriving.slice(done)) reject(error)

@@ -623,7 +623,7 @@ export class EditedContent {
     if (this.#failure === undefined) return
     const isFull = toDpsError(this.#failure).code === 'RESOURCE_EXHAUSTED'
     const code = isFull ? 'RESOURCE_EXHAUSTED' : 'INTERNAL'
-    throw new DpsError(code, 'writing has failed', { cause: this.#failure })
+    throw new DpsError(code, 'a write to the file failed', { cause: this.#failure })
   }
 }
 

@@ -52,7 +52,7 @@ while [ "$tries" -lt 10 ]; do
   export ${SUCCESSOR_VARIABLE}=1
   sleep 0.1
 done
-echo "the server of $dir has failed $tries times" >&2
+echo "the mount server for $dir has failed $tries times" >&2
 $unmount $lazy "$dir"
 exit 1
 `

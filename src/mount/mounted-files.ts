@@ -351,7 +351,8 @@ export class MountedFiles {
       (isLock ? undefined : await this.newFiles.begin(parent, name, attributes)) ??
       (await this.#link.call(({ edit }, options) => open(edit, options)))
     const { file } = opened
-    if (file === undefined) throw new DpsError('INTERNAL', `no answer for ${path}`)
+    if (file === undefined)
+      throw new DpsError('INTERNAL', `the node returned no file state for ${path}`)
     const inode = this.#tree.inodes.put(parent, name, newFacts(file))
     if (opened.created) touch(parent)
     if (opened.handle > 0) this.newFiles.created(parent, file.hasQuota)

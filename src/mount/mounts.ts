@@ -56,7 +56,7 @@ export async function unmount(
   if (failure === undefined) return
   if (/busy/i.test(failure)) {
     throw new DpsError('FAILED_PRECONDITION', `${folder} is in use by a program`, {
-      hint: 'end it, or unmount when it ends: --lazy',
+      hint: 'close the program, or unmount once it exits: --lazy',
     })
   }
   throw new DpsError('INTERNAL', `unmounting ${folder} failed: ${failure}`)

@@ -99,7 +99,7 @@ export class StrandedFiles {
       onError: (cause, { failures }) => {
         if (failures > 1) return
         const files = plural([...journal.stranded()].length, 'closed file')
-        const message = `the mount's journal keeps ${files} that the cluster can't store yet`
+        const message = `${files} could not be saved to the drive yet; the data is kept in the mount's journal`
         onFailure(new DpsError('UNAVAILABLE', message, { cause }))
       },
     })
@@ -171,7 +171,12 @@ export class StrandedFiles {
     const request = { path: folder, mode: LOST_AND_FOUND.mode, uid: 0, gid: 0, parents: true }
     await link.call(({ namespace }, options) => namespace.mkdir(request, options))
     await save(link, journal.client, () => ({ path }), content)
-    onFailure(new DpsError('ABORTED', `${name} has lost its place, and is now ${path}`))
+    onFailure(
+      new DpsError(
+        'ABORTED',
+        `${name} could not be saved in its original location, so it was saved as ${path}`,
+      ),
+    )
   }
 }
 
@@ -198,6 +203,7 @@ async function save(
   const { files } = await link.call(({ edit }, options) =>
     edit.saveFiles({ client, saved: [{ ...target(), data, ...attributes }] }, options),
   )
-  if (isDiscarded(files[0]!)) throw new DpsError('NOT_FOUND', 'the file was removed meanwhile')
+  if (isDiscarded(files[0]!))
+    throw new DpsError('NOT_FOUND', 'the file was removed before it could be saved')
   return files[0]!
 }

@@ -66,7 +66,10 @@ export async function serveMount(init: MountServerInit, onReady: () => void): Pr
   const journal = new MountJournal(init.journalPath, isSuccessor, init.path, init.client)
   if (journal.damagedLines > 0) {
     onFailure(
-      new DpsError('DATA_LOSS', `${init.journalPath} was damaged: closed files may be lost`),
+      new DpsError(
+        'DATA_LOSS',
+        `${init.journalPath} is damaged, so recently closed files may have been lost`,
+      ),
     )
   }
   const stranded = new StrandedFiles({ link, journal, onFailure })

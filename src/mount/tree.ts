@@ -175,7 +175,8 @@ export class Tree {
     return this.link.call(async (client, { signal, timeoutMs }) => {
       const request = { path, at: height, stale: height > 0 }
       const { entry } = await client.namespace.statPath(request, { signal, timeoutMs })
-      if (entry === undefined) throw new DpsError('INTERNAL', `no answer for ${path}`)
+      if (entry === undefined)
+        throw new DpsError('INTERNAL', `the node returned no entry for ${path}`)
       return entry
     })
   }

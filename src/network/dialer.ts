@@ -54,7 +54,7 @@ export class PeerConnection {
 
   /** Closes the connection, waiting at most one second. Never rejects. */
   close(): Promise<void> {
-    return hangUp(this.connection, new DpsError('CANCELLED', 'the connection is not needed'))
+    return hangUp(this.connection, new DpsError('CANCELLED', 'the connection is no longer needed'))
   }
 }
 
@@ -139,7 +139,7 @@ export class Dialer {
     if (connection.remotePeer.toString() === peerId) {
       return new PeerConnection(connection, this.#monitor.liveness)
     }
-    const error = new DpsError('UNAVAILABLE', 'another node answers at its address')
+    const error = new DpsError('UNAVAILABLE', 'a different node responded at that address')
     connection.abort(error)
     throw error
   }

@@ -199,7 +199,9 @@ export class Host implements Part, StreamOpener {
     const { listen, bootstrap = [], announce = [] } = this.#init
     for (const addr of [...listen, ...announce, ...bootstrap]) parseMultiaddr(addr)
     if (identity.wasOpenToOthers) {
-      this.#log.warn('other users could read the identity key; its permissions are corrected now')
+      this.#log.warn(
+        'the identity key was readable by other users; its permissions have been fixed',
+      )
     }
     const onDamage = (movedTo: string, err: unknown) =>
       this.#log.warn(
@@ -446,7 +448,7 @@ export class Host implements Part, StreamOpener {
   ): Promise<void> {
     if (peerId === this.peerId) return
     if (!this.#mayDial(peerId))
-      throw new DpsError('FAILED_PRECONDITION', 'this node talks only to members of its cluster')
+      throw new DpsError('FAILED_PRECONDITION', 'this node only connects to members of its cluster')
     await this.learn(peerId, addrs.slice(0, PEER_ADDRS_MAX), options)
     await this.connect(peerId, options)
   }
@@ -582,7 +584,7 @@ export class Host implements Part, StreamOpener {
       protocol,
       (stream, connection) => {
         if (options.reserveConnection === true && !this.#streams.reserved.claim(connection)) {
-          stream.abort(new DpsError('ABORTED', 'other protocols use this connection'))
+          stream.abort(new DpsError('ABORTED', 'this connection is in use by other protocols'))
         } else listener(stream, connection.remotePeer.toString())
       },
       // A protocol that is added while the host is starting is registered twice, by both `handle`

@@ -51,11 +51,11 @@ export async function openStreamOn(
     if (format === undefined || format === FORMAT) throw cause
     throw new DpsError(
       'FAILED_PRECONDITION',
-      `the node ${connection.remotePeer} has format ${format}, and this program has format ${FORMAT}`,
+      `the node ${connection.remotePeer} uses format ${format}, but this program uses format ${FORMAT}`,
       {
         reason: 'OTHER_FORMAT',
         cause,
-        hint: 'use the same version on both machines; compare: dps-node --version',
+        hint: 'use the same version on both machines; to check, run: dps-node --version',
       },
     )
   }
@@ -72,6 +72,6 @@ async function formatOf(
     const answer = await messagesOf(stream, ANSWER_BYTES_MAX).read({ signal })
     return parseStamp(Buffer.from(answer).toString())?.format
   } finally {
-    stream.abort(new DpsError('CANCELLED', 'the stream is not needed'))
+    stream.abort(new DpsError('CANCELLED', 'the stream is no longer needed'))
   }
 }

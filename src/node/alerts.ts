@@ -32,15 +32,15 @@ export function checkAddresses(addresses: AlertAddresses): void {
   const { webhook, mail, mailServer, mailSender } = addresses
   const ofWebhook = () =>
     (`${mail}${mailServer}${mailSender}` !== '' && 'set either mail or a webhook, not both') ||
-    (!isHttpUrl(webhook) && 'the webhook must be an address like https://example.org/alerts')
+    (!isHttpUrl(webhook) && 'the webhook must be a URL like https://example.org/alerts')
   const ofMail = () =>
     (![mail, mailSender || mail].every(isMailAddress) &&
-      'a mail address must be like mira@example.org') ||
+      'an email address must look like mira@example.org') ||
     (!isMailServer(mailServer) &&
-      'the mail server must be like smtps://NAME:PASSWORD@mail.example.org; in a password, write / ? # % as %2F %3F %23 %25')
+      'the mail server must look like smtps://NAME:PASSWORD@mail.example.org; in a password, write / ? # % as %2F %3F %23 %25')
   const problem =
     (Buffer.byteLength(JSON.stringify(addresses)) > ADDRESSES_BYTES_MAX &&
-      'the addresses can have at most 8 KiB') ||
+      'the addresses must not exceed 8 KiB in total') ||
     (webhook === '' ? ofMail() : ofWebhook())
   if (problem) throw new DpsError('INVALID_ARGUMENT', problem)
 }

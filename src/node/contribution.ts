@@ -55,7 +55,9 @@ export class ContributionLedger implements Part {
   /** Stops the worker and saves any unsaved totals. */
   async stop(): Promise<void> {
     await this.#worker.stop()
-    await this.#save().catch((err) => this.#log.warn({ err }, 'could not save the contribution'))
+    await this.#save().catch((err) =>
+      this.#log.warn({ err }, 'could not save the contribution totals'),
+    )
   }
 
   /** Returns a copy of the current totals. */
@@ -84,7 +86,7 @@ export class ContributionLedger implements Part {
         if (Number.isFinite(saved[field])) this.#totals[field] += saved[field]
       }
     } catch (err) {
-      this.#log.warn({ err }, 'the record of the contribution is corrupt, and restarts at zero')
+      this.#log.warn({ err }, 'the contribution totals are corrupt and were reset to zero')
     }
   }
 

@@ -335,7 +335,7 @@ export class Control implements NodeControl {
     // Copies that are being made are not a problem, and unreadable files have their own alert.
     const isShort = files && files.underReplicated > 0 && files.secondsLeft === undefined
     if (isShort && files.failuresTolerated >= 0 && !this.#init.settings.offline)
-      add('files', 'some copies are missing', 'list the files: dps-node repair ls')
+      add('files', 'some copies are missing', 'list the affected files: dps-node repair ls')
     for (const { message, hint } of this.#components.paths.problems()) add('files', message, hint)
     for (const { message, hint, problem } of cluster.timeWarnings())
       if (!problem) add('cluster', message, hint)
@@ -371,8 +371,8 @@ export class Control implements NodeControl {
       if (!isElecting && watch.cluster().files !== undefined) break
       if (performance.now() >= untilMs) {
         return isElecting
-          ? 'no leader yet: it is not known whether files can be changed'
-          : 'the node is still reading the state: it is not known whether all files can be read'
+          ? 'no leader has been elected yet, so the drive may be read-only'
+          : "the node is still loading the cluster state, so it can't tell yet whether all files are readable"
       }
       await delay(UNKNOWN_POLL_MS, call)
     }
@@ -499,8 +499,8 @@ export class Control implements NodeControl {
     const discovery = this.#discovery()
     const [here] = await this.#components.store.has([digestOf(cid)], call)
     if (!here) {
-      throw new DpsError('NOT_FOUND', `${formatCid(cid)} is not stored here`, {
-        hint: `fetch and keep it first: dps-node pin add ${formatCid(cid)}`,
+      throw new DpsError('NOT_FOUND', `${formatCid(cid)} is not stored on this node`, {
+        hint: `fetch and pin it first: dps-node pin add ${formatCid(cid)}`,
       })
     }
     // Peers that learn that this node has the object must also be allowed to read it.
@@ -522,8 +522,8 @@ export class Control implements NodeControl {
       peer === nodeNameOf(settings) ||
       (peer.length >= PREFIX_CHARS_MIN && self.startsWith(peer))
     ) {
-      throw new DpsError('INVALID_ARGUMENT', `${peer} is this node itself`, {
-        hint: 'list the others with: dps-node swarm peers',
+      throw new DpsError('INVALID_ARGUMENT', `${peer} is this node`, {
+        hint: 'list other peers with: dps-node swarm peers',
       })
     }
     const peerId = await host.resolvePeer(peer)
@@ -589,9 +589,9 @@ export class Control implements NodeControl {
     }
     throw new DpsError(
       'FAILED_PRECONDITION',
-      `this node has no network: its mode is ${settings.node.mode}`,
+      `networking is disabled on this node because its mode is ${settings.node.mode}`,
       {
-        hint: 'choose a mode with a network: dps-node config set node.mode hybrid',
+        hint: 'switch to a mode that uses the network: dps-node config set node.mode hybrid',
       },
     )
   }

@@ -123,7 +123,7 @@ export function durabilityPlane(
       // A replica that cannot write because the disk is full looks like an unresponsive cluster.
       const isSilent = cause instanceof DpsError && cause.code === 'UNAVAILABLE'
       if (!isSilent || (await store.stats()).freeBytes >= TIGHT_BYTES) throw cause
-      throw new DiskFullError('the disk is too full to find out what can be freed', { cause })
+      throw new DiskFullError('the disk is too full to determine what can be freed', { cause })
     })
     await peerLeases.releaseEnded(options)
   }

@@ -79,14 +79,14 @@ async function openTransport(server: URL) {
 function mailText({ event, level, message, hint, time, cluster }: AlertMessage) {
   const isOver = event === 'cleared'
   const lines = [
-    isOver ? `This problem is solved: ${message}.` : `${message}.`,
+    isOver ? `This problem has been resolved: ${message}.` : `${message}.`,
     ...(isOver || hint === '' ? [] : [`What to do: ${hint}`]),
     '',
     `Time:    ${time}`,
     `Level:   ${level}`,
     `Cluster: ${cluster}`,
   ]
-  return { subject: `${isOver ? 'Solved: ' : ''}${message}`, text: `${lines.join('\n')}\n` }
+  return { subject: `${isOver ? 'Resolved: ' : ''}${message}`, text: `${lines.join('\n')}\n` }
 }
 
 interface MailFailure {
@@ -102,21 +102,21 @@ interface MailFailure {
 function mailError(cause: MailFailure, host: string): DpsError {
   const { code, message, response = message, library, reason } = cause
   if (code === 'EAUTH' || code === 'ENOAUTH') {
-    return new DpsError('UNAVAILABLE', `${host} refuses the login: ${response}`, {
-      hint: 'check the name and the password. Many providers want a special password for apps',
+    return new DpsError('UNAVAILABLE', `${host} rejected the login: ${response}`, {
+      hint: 'check the user name and password. Many providers require an app password',
       cause,
     })
   }
   if (code === 'EENVELOPE' || code === 'EMESSAGE') {
-    return new DpsError('UNAVAILABLE', `${host} refuses the mail: ${response}`, {
-      hint: 'check the addresses of the receiver and the sender, and whether the server wants a login',
+    return new DpsError('UNAVAILABLE', `${host} rejected the email: ${response}`, {
+      hint: 'check the recipient and sender addresses, and whether the server requires a login',
       cause,
     })
   }
   // OpenSSL's own message is not shown, because it lists source files.
-  const why = library === undefined ? message : `TLS fails at this port (${reason})`
-  return new DpsError('UNAVAILABLE', `${host} can't be used to send mail: ${why}`, {
-    hint: "check the server's name, its port and its encryption, and whether this machine can reach it",
+  const why = library === undefined ? message : `the TLS connection failed on this port (${reason})`
+  return new DpsError('UNAVAILABLE', `can't send mail through ${host}: ${why}`, {
+    hint: "check the server's name, port and encryption, and whether this machine can reach it",
     cause,
   })
 }

@@ -93,7 +93,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
         members.records.find((each) => each.peerId === other) ?? {}
       const name = names.get(machine) || machine
       const isMachineOn = machine === peerId || host?.isConnected(machine)
-      return isMachineOn && diskPath !== undefined ? `a disk of ${name}` : name
+      return isMachineOn && diskPath !== undefined ? `a disk on ${name}` : name
     }
     return {
       absent: [...new Set(absent.map(nameOf))],
@@ -361,7 +361,7 @@ function networkOf(client: ClusterClient, host: Host) {
  * proposals to.
  */
 const NO_PEERS: Peers = {
-  propose: () => Promise.reject(new DpsError('UNAVAILABLE', 'this node has no network')),
+  propose: () => Promise.reject(new DpsError('UNAVAILABLE', 'networking is disabled on this node')),
 }
 
 function ticksOf({ raft }: NodeSettings) {

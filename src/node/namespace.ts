@@ -277,7 +277,8 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
     } catch (cause) {
       options.signal?.throwIfAborted()
       if (cause instanceof DpsError && cause.code !== 'DEADLINE_EXCEEDED') throw cause
-      const message = 'the cluster does not answer, so it is not known what must be kept here'
+      const message =
+        "the cluster is not responding, so this node can't determine which data to keep"
       throw new DpsError('UNAVAILABLE', message, { cause, hint: 'see: dps-node cluster status' })
     }
   }

@@ -139,7 +139,7 @@ export class DpsNode {
   async start(): Promise<void> {
     if (this.#starting !== undefined || this.#stopping !== undefined) {
       throw new DpsError('FAILED_PRECONDITION', 'a node can be started only once', {
-        hint: 'create another one with createNode()',
+        hint: 'create a new node with createNode()',
       })
     }
     this.#starting = startParts(this.#settings, this.instanceId, this.#askToStop)
@@ -262,7 +262,7 @@ async function startParts(
     }
     if (!existsSync(dir.paths.raft) && (await wasInCluster(meta))) {
       log.error(
-        `${dir.paths.raft} is missing, so this node starts with an empty drive. The data of its files stays on the disk. If you didn't intend that, stop the node, and put that folder back`,
+        `${dir.paths.raft} is missing, so this node is starting with an empty drive. Its file data is still on the disk. If this was not intended, stop the node and restore that folder`,
       )
     }
     const { parts, ...running } = await createParts(shared, askToStop)

@@ -18,7 +18,7 @@ export function watchPool(
   const check = async () => {
     const problem = await pool.problem()
     if (problem !== undefined) {
-      log.error({ hint: problem.hint }, `the node stops: ${problem.message}`)
+      log.error({ hint: problem.hint }, `stopping the node: ${problem.message}`)
       askToStop(problem)
     }
     return CHECK_MS

@@ -5,10 +5,10 @@ import { DpsError } from '../base/index.js'
 const TIMEOUT_MS = 10_000
 
 const REASONS: readonly [code: RegExp, reason: string][] = [
-  [/^(ENOTFOUND|EAI_AGAIN)$/, 'its name is not known'],
-  [/^ECONNREFUSED$/, 'nothing listens at its port'],
+  [/^(ENOTFOUND|EAI_AGAIN)$/, 'its host name could not be resolved'],
+  [/^ECONNREFUSED$/, 'the connection was refused'],
   [/CERT|UNABLE_TO_VERIFY/, 'its certificate is not trusted'],
-  [/^ERR_SSL/, "its port doesn't speak TLS"],
+  [/^ERR_SSL/, "its port doesn't support TLS"],
 ]
 
 /**
@@ -48,17 +48,17 @@ export async function postJson(
     signal.throwIfAborted()
     const { code = '' } = ((cause as Error).cause ?? {}) as NodeJS.ErrnoException
     const [, reason] = REASONS.find(([pattern]) => pattern.test(code)) ?? []
-    const what = reason === undefined ? 'does not answer' : `can't be reached: ${reason}`
+    const what = reason === undefined ? 'is not responding' : `can't be reached: ${reason}`
     throw new DpsError('UNAVAILABLE', `${receiver} ${what}`, {
       cause,
       hint: 'check its address, and whether this machine can reach it',
     })
   }
   if (status >= 200 && status <= 299) return
-  throw new DpsError('UNAVAILABLE', `${receiver} answered with status ${status}`, {
+  throw new DpsError('UNAVAILABLE', `${receiver} responded with status ${status}`, {
     hint:
       status >= 300 && status <= 399
-        ? 'it redirects: use the address that it leads to'
-        : 'check its address, and whether it accepts a POST with JSON',
+        ? 'the address redirects; use the address that it redirects to'
+        : 'check its address, and whether it accepts JSON in a POST request',
   })
 }

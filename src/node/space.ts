@@ -81,7 +81,9 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
     if (vault === undefined || vault.settings.isReadOnly) return undefined
     const failure = vault.state.failures.find((each) => each.task === 'cool' || each.isUnreadable)
     const canMove = await canRelieve(view, vault, peerId)
-    const away = isFolderAway(view, vault) ? 'the node with its folder is away' : undefined
+    const away = isFolderAway(view, vault)
+      ? "the machine with the vault's folder is offline"
+      : undefined
     return { name: vault.name, failure: away ?? failure?.message, canMove }
   }
   let reportedMs = Number.NEGATIVE_INFINITY
@@ -116,7 +118,7 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
     if (overflow?.canMove === false)
       return {
         holds: `; this node holds ${parts}, and none of that can move to the vault '${overflow.name}'`,
-        hint: `files that are kept local, pinned or public stay; have fewer of them, or ${MORE_SPACE}`,
+        hint: `files that are kept local, pinned or public can't move; keep fewer of those, or ${MORE_SPACE}`,
       }
     return {
       holds: `; this node holds ${parts}`,
@@ -142,16 +144,16 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
     explain: async (error: DiskFullError, { isLimited }: { isLimited: boolean }) => {
       collector.collectSoon()
       if (isLimited) {
-        const hint = 'ask an admin to free space'
-        return new DiskFullError('the disk of the node is full', { hint, cause: error })
+        const hint = 'ask an admin to free up space'
+        return new DiskFullError("the node's disk is full", { hint, cause: error })
       }
       const unknown = disks.unknownSize()
       if (unknown) return new DiskFullError(unknown.message, { hint: unknown.hint!, cause: error })
       const state = metadataParts.state()
       const vault = state && overflowVaultOf(state)
       if (vault?.settings.isReadOnly) {
-        const message = `${error.message}, and no files move to the vault '${vault.name}', which this cluster only reads`
-        const hint = `if the former cluster is gone for good, run: dps-node vault take-over ${vault.name}`
+        const message = `${error.message}, and files can't move to the vault '${vault.name}' because it is read-only for this cluster`
+        const hint = `if the old cluster is permanently gone, run: dps-node vault take-over ${vault.name}`
         return new DiskFullError(message, { hint, cause: error })
       }
       const { holds, hint } = await advice(await recentUse(), error.hint ?? MORE_SPACE)
@@ -169,11 +171,11 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
       const leftBytes = stats.leftBytes + (meter.latest()?.cacheBytes ?? 0)
       const own = async () => {
         const { holds, hint } = await advice(meter.latest(), `${MORE_SPACE}, or run: dps-node gc`)
-        const message = `the disk is almost full: ${humanBytes(stats.leftBytes)} can still be stored${holds}`
+        const message = `the disk is almost full: ${humanBytes(stats.leftBytes)} left${holds}`
         return { message, hint }
       }
       const cluster =
-        'the cluster is full: new files are refused or get too few copies, and nothing is dropped early'
+        'the cluster is full: new files are rejected or get too few copies, and nothing is deleted early to free up space'
       const problems = [
         ...(isAlmostFull({ ...stats, leftBytes }) ? [await own()] : []),
         ...(reports.isClusterFull()
@@ -194,7 +196,8 @@ const EXPLAINED_MS = 15_000
 
 const MORE_SPACE = 'give the node more space'
 
-const NO_BALLAST = 'first free 32 MiB on that disk: the node needs them to delete its own data'
+const NO_BALLAST =
+  'free up 32 MiB on that disk first, because the node needs that space to delete its own data'
 
 /**
  * Sums the sizes of the files in the data directory and on the other disks, excluding the chunk

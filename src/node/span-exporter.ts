@@ -94,12 +94,12 @@ export class SpanExporter implements Part, SpanRecorder {
     const body = JSON.stringify({ resourceSpans: [{ resource, scopeSpans }] })
     const address = `${this.#init.url.replace(/\/$/, '')}/v1/traces`
     try {
-      await postJson(address, body, this.#stopping.signal, 'the collector of the spans')
+      await postJson(address, body, this.#stopping.signal, 'the trace collector')
       this.#isFailing = false
     } catch (err) {
       // Logged only once, until a send succeeds again.
       if (!this.#isFailing)
-        this.#log.warn({ err }, "spans are lost: the address in log.traces doesn't answer")
+        this.#log.warn({ err }, 'dropping spans: could not send them to the address in log.traces')
       this.#isFailing = true
     }
   }

@@ -119,13 +119,13 @@ export class Metrics {
     if (anonymousBytes() !== undefined) {
       this.gauge({
         name: 'dps_process_anonymous_memory_bytes',
-        help: 'Memory used by the process, without pages of mapped files.',
+        help: 'Memory used by the process, excluding memory-mapped files.',
         collect: (gauge) => gauge.set(anonymousBytes() ?? 0),
       })
     }
     this.gauge({
       name: 'dps_process_memory_budget_bytes',
-      help: 'The setting node.memory, or the value that was chosen for "auto".',
+      help: 'Memory budget: the node.memory setting, or the value chosen for "auto".',
       collect: (gauge) => gauge.set(memoryBudget()),
     })
     this.#prepare = () => {

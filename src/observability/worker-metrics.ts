@@ -16,12 +16,16 @@ export function workerMetrics(metrics: Metrics, workers: WorkerRegistry): void {
         for (const status of workers.list()) counter.inc({ worker: status.name }, totalOf(status))
       },
     })
-  total('dps_worker_steps_total', 'Steps that a worker has ended.', ({ steps }) => steps)
-  total('dps_worker_failures_total', 'Steps that have failed.', ({ failures }) => failures)
-  total('dps_worker_busy_seconds_total', 'Time in steps.', ({ busyMs }) => busyMs / 1000)
+  total(
+    'dps_worker_steps_total',
+    'Number of steps that a worker has finished.',
+    ({ steps }) => steps,
+  )
+  total('dps_worker_failures_total', 'Number of failed steps.', ({ failures }) => failures)
+  total('dps_worker_busy_seconds_total', 'Time spent running steps.', ({ busyMs }) => busyMs / 1000)
   metrics.gauge({
     name: 'dps_worker_failing',
-    help: '1 if the last step of a worker has failed.',
+    help: '1 if the last step of a worker failed, otherwise 0.',
     labelNames,
     collect(gauge) {
       gauge.reset()

@@ -58,7 +58,7 @@ async function treeOf(text: string, isLenient: boolean): Promise<XmlTag> {
     parser.resume()
   }
   parser.ondoctype = parser.onsgmldeclaration = () => {
-    throw invalid('has a document type')
+    throw invalid('must not have a document type declaration')
   }
   parser.onattribute = count
   parser.onopentag = ({ name, attributes }) => {
@@ -79,7 +79,8 @@ async function treeOf(text: string, isLenient: boolean): Promise<XmlTag> {
   }
   parser.close()
   const [root, second] = document.children.filter((child) => typeof child !== 'string')
-  if (root === undefined || second !== undefined) throw invalid('is not one element')
+  if (root === undefined || second !== undefined)
+    throw invalid('must have exactly one root element')
   return root
 }
 

@@ -92,7 +92,7 @@ export function composeStoreOf(
       if (load !== undefined) return load(cid, { ...where, signal })
       const bytes = await getIfIntact(store, digestOf(cid), signal)
       if (bytes !== undefined) return bytes
-      throw new DpsError('UNAVAILABLE', `${formatCid(cid)} is not stored here`)
+      throw new DpsError('UNAVAILABLE', `${formatCid(cid)} is not stored on this node`)
     },
     addChunk: async (bytes) => {
       const digest = await hashes.digest(bytes, options)

@@ -323,7 +323,7 @@ export class ExtentSession implements ContentSession {
         away.add((view && readNode(view, peerId)?.name) || peerId)
       }
     }
-    const what = "the file can't be read: too many nodes that have parts of it are away"
+    const what = "the file can't be read: too many nodes that store parts of it are offline"
     const detail = cause === undefined ? '' : ` (${toDpsError(cause).message})`
     return new DpsError('DATA_LOSS', `${what}: ${[...away].join(', ')}${detail}`, {
       cause,

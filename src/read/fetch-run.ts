@@ -137,8 +137,8 @@ export class FetchRun {
     if (this.isOptional && (await isOfCluster?.(cid))) return
     throw new DpsError(
       'RESOURCE_EXHAUSTED',
-      `the content has ${sizeBytes} bytes, but the disk has only ${freeBytes} free`,
-      { hint: `get a part of it with: dps-node cat ${formatCid(cid)} --offset N --length N` },
+      `not enough free space: the download needs ${sizeBytes} bytes, but the disk has only ${freeBytes} free`,
+      { hint: `download part of it with: dps-node cat ${formatCid(cid)} --offset N --length N` },
     )
   }
 

@@ -331,7 +331,10 @@ export class ContentHandle {
     const loading = this.#load(cid, { sizeBytes, offset }).then((bytes) => {
       this.#checkOpen()
       if (bytes.length === sizeBytes) return bytes
-      throw new DpsError('DATA_LOSS', `${formatCid(cid)} is not as long as its manifest says`)
+      throw new DpsError(
+        'DATA_LOSS',
+        `${formatCid(cid)} does not have the size that its manifest specifies`,
+      )
     })
     this.#share.set(offset, loading, sizeBytes)
     const keep = (bytes?: Uint8Array) => this.#share.replace(offset, loading, bytes)

@@ -47,7 +47,7 @@ export async function missingOf(
     missing.isAll = false
     missing.isRoot = block.equals(cid)
     missing.example = digestOf(block)
-    throw new DpsError('NOT_FOUND', `${formatCid(block)} is not stored here`)
+    throw new DpsError('NOT_FOUND', `${formatCid(block)} is not stored on this node`)
   }
   try {
     const blocks = treeBlocks(cid, load, { ...options, skip: eachOnce() })

@@ -10,6 +10,6 @@ import type { Notice } from '../ingest/index.js'
 export function outageNotice(timeoutMs: number): Notice {
   const minutes = Math.ceil(timeoutMs / MINUTE_MS)
   const time = minutes === 1 ? 'a minute' : `${minutes} minutes`
-  const message = `the sender has stopped answering; waiting up to ${time} for it to come back`
+  const message = `the sender has stopped responding; waiting up to ${time} for it to come back`
   return { type: 'notice', code: 'UNAVAILABLE', message, path: '' }
 }

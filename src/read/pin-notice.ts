@@ -10,7 +10,7 @@ import type { Pin } from '../store/index.js'
  */
 export function longerPinNotice(what: string, { expiresAt }: Pin): Notice {
   const end =
-    expiresAt === undefined ? 'without an end' : `until ${new Date(expiresAt).toISOString()}`
+    expiresAt === undefined ? 'indefinitely' : `until ${new Date(expiresAt).toISOString()}`
   const message = `${what} is already pinned ${end}; the shorter --ttl is ignored`
   return { type: 'notice', code: 'KEPT', message, path: '' }
 }

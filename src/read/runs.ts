@@ -82,6 +82,6 @@ export async function allSettledOrThrow<T>(work: readonly (Promise<T> | T)[]): P
 export function wrongFileHash(cid: CID): DpsError {
   return new DpsError('DATA_LOSS', `${formatCid(cid)}: the file does not match its sha256`, {
     reason: 'WRONG_FILE_HASH',
-    hint: 'its manifest is wrong: ask its publisher to publish it again',
+    hint: 'its manifest is invalid; ask the publisher to publish it again',
   })
 }

@@ -315,7 +315,7 @@ export class SwarmNetwork implements FilesNetwork {
       return peers > 0
     } catch (error) {
       signal?.throwIfAborted()
-      log.warn({ err: error }, 'could not announce now: it stays in the queue')
+      log.warn({ err: error }, 'could not announce now; the announcement stays queued')
       return false
     }
   }
@@ -326,7 +326,7 @@ export class SwarmNetwork implements FilesNetwork {
     const { discovery, log } = this.#components
     discovery
       .provideLater(cids)
-      .catch((error) => log.warn({ err: error }, 'could not add to the announcing queue'))
+      .catch((error) => log.warn({ err: error }, 'could not add to the announcement queue'))
   }
 
   /**
@@ -469,7 +469,7 @@ export class SwarmNetwork implements FilesNetwork {
     const load = async (cid: CID) => {
       const here = await store.get(digestOf(cid))
       if (here === undefined)
-        throw new DpsError('NOT_FOUND', `${formatCid(cid)} is not stored here`)
+        throw new DpsError('NOT_FOUND', `${formatCid(cid)} is not stored on this node`)
       return here.bytes
     }
     for (const root of roots) {

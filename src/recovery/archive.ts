@@ -190,10 +190,14 @@ export class HistoryArchive {
       await this.#components.files.complete(cid, { lease, signal })
     } catch (cause) {
       signal.throwIfAborted()
-      throw new DpsError('NOT_FOUND', 'an export has no contents, and no node has all of them', {
-        cause,
-        hint: 'get the files from a vault: dps-node vault restore LOCATION --to FOLDER',
-      })
+      throw new DpsError(
+        'NOT_FOUND',
+        'an export contains no file data, and no node has all of its files',
+        {
+          cause,
+          hint: 'restore the files from a vault: dps-node vault restore LOCATION --to FOLDER',
+        },
+      )
     }
   }
 }

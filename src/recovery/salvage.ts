@@ -115,7 +115,8 @@ export class Salvage {
       const { problems, others } = opened
       const given = new Set(await Promise.all(directories.map(diskIdOf)))
       for (const { id, path } of others) {
-        if (!given.has(id)) problems.push(`a node also had the disk ${path}: add its folder`)
+        if (!given.has(id))
+          problems.push(`a node also used the disk ${path}; add that folder to the command`)
       }
       const names = await openNames(opened)
       if (names !== undefined) {
@@ -126,7 +127,7 @@ export class Salvage {
       const why = problems.length > 0 ? `: ${problems.join('; ')}` : ''
       throw new DpsError(
         'FAILED_PRECONDITION',
-        `none of the directories has the names of the files${why}`,
+        `none of the directories contains the file names${why}`,
         { hint: 'add the data directory of any node of the cluster' },
       )
     } catch (error) {
@@ -197,7 +198,7 @@ async function openNames({ metadata, problems, closers }: Opened): Promise<Names
 
 const NO_SESSION: ContentSession = {
   fetch: async ({ cid }) => {
-    throw new DpsError('NOT_FOUND', `${formatCid(cid)} is on none of the disks`)
+    throw new DpsError('NOT_FOUND', `${formatCid(cid)} is not on any of the disks`)
   },
   peers: () => [],
   close: () => {},
@@ -214,7 +215,7 @@ async function openDirectory(path: string, scratch: string, opened: Opened): Pro
   const user = await DataDir.processUsing(path)
   if (user !== undefined) {
     throw new DpsError('FAILED_PRECONDITION', `${path} is in use by process ${user}`, {
-      hint: 'a running node gives its files with: dps-node get / -o OUT',
+      hint: 'to get the files from a running node, run: dps-node get / -o OUT',
       exitCode: 11,
     })
   }

@@ -55,7 +55,7 @@ export function vaultBlocks(
     explain: (fileId) => {
       const cid = cidOfBytes(fileId)
       if (missing.has(formatCid(cid)))
-        return { reason: 'the cluster could not read it when the snapshot was made' }
+        return { reason: 'the cluster could not read it when the snapshot was taken' }
       const reason = refusals.get(formatCid(cid))
       if (reason !== undefined) return { reason }
       const isListed = repository.copiesOf(digestOf(cid)).length > 0

@@ -162,16 +162,16 @@ export class ClusterPins {
 
 function fewCopies(copies: number, wanted: number): Notice {
   const exist = copies === 1 ? '1 copy exists' : `${copies} copies exist`
-  const message = `${exist} so far; ${wanted} are wanted`
+  const message = `${exist} so far; the policy requires ${wanted}`
   return { type: 'notice', code: 'KEPT', message, path: '' }
 }
 
 function uncodedFolder(cid: CID, policy: string): DpsError {
   return new DpsError(
     'FAILED_PRECONDITION',
-    `a published folder can't be erasure coded, and the policy '${policy}' asks for that`,
+    `a published folder can't be erasure coded, which the policy '${policy}' requires`,
     {
-      hint: `give it a path, where each file is coded: dps-node put ${formatCid(cid)} /NAME --policy ${policy}`,
+      hint: `put it in the drive instead, where each file is erasure coded separately: dps-node put ${formatCid(cid)} /NAME --policy ${policy}`,
     },
   )
 }

@@ -68,5 +68,5 @@ export class OnlyHash {
 }
 
 function unused(): never {
-  throw new DpsError('INTERNAL', 'hashing alone needs no store')
+  throw new DpsError('INTERNAL', 'a hash-only publish must not use the store')
 }

@@ -36,7 +36,6 @@ export function pinAnnouncer({ references, discovery, log }: PinAnnouncerCompone
   return new PacedWorker(context, announceAll, {
     name: 'pin-announcements',
     retryMinMs: RETRY_MS,
-    onError: (err) =>
-      log.warn({ component: 'files', err }, 'could not read the contents to announce'),
+    onError: (err) => log.warn({ component: 'files', err }, 'could not list the CIDs to announce'),
   })
 }

@@ -136,7 +136,7 @@ export class PublishRun {
     const { ingested, changed } = await this.#files.store(file, { signal: this.#init.signal })
     if (changed) {
       const path = readableName(file.path)
-      const message = `${path} changed while it was read`
+      const message = `${path} changed while it was being read`
       this.#init.push({ type: 'notice', code: 'CHANGED', message, path })
     }
     const { cid, sizeBytes, chunks, newBytes } = ingested
@@ -199,7 +199,7 @@ export class PublishRun {
     if (missing === undefined) return
     throw new DpsError(
       'FAILED_PRECONDITION',
-      `'${readableName(missing.name)}' is not stored here: ${formatCid(missing.cid)}`,
+      `'${readableName(missing.name)}' is not stored on this node: ${formatCid(missing.cid)}`,
       { hint: 'upload it again, then create the directory' },
     )
   }
@@ -289,7 +289,7 @@ export class PublishRun {
     const load: LoadManifest = async (cid) => {
       const found = await store.get(digestOf(cid), { signal })
       if (found !== undefined) return found.bytes
-      throw new DpsError('DATA_LOSS', `${formatCid(cid)} was stored but is missing now`)
+      throw new DpsError('DATA_LOSS', `${formatCid(cid)} was stored but is now missing`)
     }
     let next = 0
     for await (const { entry, folder } of walkFolder(root.cid, load, { signal, isTrusted: true })) {

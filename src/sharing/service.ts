@@ -270,7 +270,8 @@ export class FilesService {
       if (found?.name === '') {
         throw new DpsError('INVALID_ARGUMENT', `${formatCid(cid)} is a file`)
       }
-      if (found?.name !== name) throw new DpsError('NOT_FOUND', `no '${name}' in ${formatCid(cid)}`)
+      if (found?.name !== name)
+        throw new DpsError('NOT_FOUND', `'${name}' not found in ${formatCid(cid)}`)
       if (found.kind === 'symlink') {
         throw new DpsError('INVALID_ARGUMENT', `'${name}' is a symlink to '${found.target}'`)
       }
@@ -423,7 +424,7 @@ export class FilesService {
     const load: LoadManifest = async (cid) => {
       const bytes = await getIfIntact(this.#components.store, digestOf(cid))
       if (bytes === undefined)
-        throw new DpsError('NOT_FOUND', `${formatCid(cid)} is not stored here`)
+        throw new DpsError('NOT_FOUND', `${formatCid(cid)} is not stored on this node`)
       return bytes
     }
     try {

@@ -88,7 +88,8 @@ export class TemporaryReader {
     let cid = root
     for (const name of names) {
       const { value: entry } = await directoryEntries(cid, this.#load, { from: name }).next()
-      if (entry?.name !== name) throw new DpsError('NOT_FOUND', `no '${name}' in ${formatCid(cid)}`)
+      if (entry?.name !== name)
+        throw new DpsError('NOT_FOUND', `'${name}' does not exist in ${formatCid(cid)}`)
       if (entry.kind === 'symlink')
         throw new DpsError('INVALID_ARGUMENT', `'${name}' is a symlink to '${entry.target}'`)
       cid = entry.cid
@@ -187,7 +188,7 @@ export class TemporaryReader {
     } catch (cause) {
       const { code, message } = toDpsError(cause)
       if (code !== 'UNAVAILABLE' && code !== 'NOT_FOUND') throw cause
-      const hint = 'repeat the command when the publisher is back'
+      const hint = 'run the command again when the publisher is back online'
       this.#timeout ??= new DpsError(code, message, { cause, reason: 'NODE_UNREACHABLE', hint })
       throw this.#timeout
     }
@@ -203,7 +204,10 @@ export class TemporaryReader {
     const kept = blocks.kept(digestOf(cid))
     if (kept !== undefined && kept.length === (sizeBytes ?? kept.length)) return kept
     if (kept !== undefined)
-      throw new DpsError('DATA_LOSS', `${formatCid(cid)} is not as long as its manifest says`)
+      throw new DpsError(
+        'DATA_LOSS',
+        `${formatCid(cid)} does not have the size given in its manifest`,
+      )
     const ref = { cid, offer, ...(sizeBytes !== undefined && { sizeBytes }) }
     const bytes = await this.#fetch(ref, undefined, signal)
     blocks.keep(digestOf(cid), bytes)

@@ -343,7 +343,10 @@ export class Copies {
   }
 
   #leaveSlow(link: HolderLink, delayMs: number): void {
-    this.components.log.info({ peer: link.peerId, delay_ms: delayMs }, 'a holder is too slow')
+    this.components.log.info(
+      { peer: link.peerId, delay_ms: delayMs },
+      'continuing the write without a slow node',
+    )
     link.dropReplica()
     // A holder that takes this long is more than just busy.
     if (delayMs > NEEDED_STRAGGLER_TIMEOUT_MS) this.components.holderChoice.avoid(link.peerId)
@@ -495,7 +498,7 @@ export class ExtentCopies {
   /** Explains, for error messages, why the extent has fewer copies than requested. */
   get problem(): string {
     const link = this.#failed
-    if (link?.failure === undefined) return 'no other node can take files'
+    if (link?.failure === undefined) return 'no other node can store files'
     // Hide the original message, because not every caller is allowed to know about the vault.
     const why = link.failure.reason === 'OVERFLOW_AWAY' ? 'its disk is full' : link.failure.message
     return `${this.#write.components.holderChoice.nameOf(link.peerId)}: ${why}`
@@ -622,12 +625,12 @@ export class ExtentCopies {
     const cause = this.#failed?.failure
     const isFull = cause?.code === 'RESOURCE_EXHAUSTED'
     if (cause?.reason === 'OVERFLOW_AWAY') throw cause
-    const message = `too few nodes could store a part of the file (${this.problem})`
+    const message = `not enough nodes could store part of the file (${this.problem})`
     throw new DpsError(isFull ? 'RESOURCE_EXHAUSTED' : 'UNAVAILABLE', message, {
       cause,
       reason: cause?.reason === 'DISK_FULL' ? 'DISK_FULL' : undefined,
       hint: isFull
-        ? 'see what takes the space on that node: dps-node status'
+        ? 'see what is using the space on that node: dps-node status'
         : 'see: dps-node node ls',
     })
   }

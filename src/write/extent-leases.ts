@@ -177,7 +177,7 @@ export class ExtentLeases {
       await metadata.read()
       placementSync.release(lease.here)
     } catch (err) {
-      log.debug({ err }, 'could not end the lease of a committed extent')
+      log.debug({ err }, 'could not release the lease of a committed extent')
     }
   }
 

@@ -106,7 +106,10 @@ export class HolderLink {
       if (!this.isBehind) {
         const err = toDpsError(error)
         this.failure = err
-        log.info({ peer: this.peerId, err }, 'a holder takes no more chunks')
+        log.info(
+          { peer: this.peerId, err },
+          'could not store chunks on a node; continuing the write without it',
+        )
         this.dropReplica()
         // Don't avoid a holder that is freeing up space, because other writes will wait for it.
         if (err.reason !== 'MAKING_ROOM') holderChoice.avoid(this.peerId)

@@ -49,5 +49,5 @@ export async function rewriteContent(
     policies: keepingPolicies(content),
     written,
   })
-  if (!isChanged) throw new DpsError('ABORTED', 'the file has changed meanwhile')
+  if (!isChanged) throw new DpsError('ABORTED', 'the file changed while it was being rewritten')
 }

@@ -132,7 +132,7 @@ export function checkRoomToJoin(
     return isOnline && freeBytes >= lacking.reduce((sum, { usedBytes }) => sum + usedBytes, 0)
   })
   if (able.length >= copiesMin) return
-  const message = `too few nodes have room for all of the public file ${cidOfBytes(fileId)}`
+  const message = `too few nodes have enough free space for a full copy of the public file ${cidOfBytes(fileId)}`
   throw new DpsError('RESOURCE_EXHAUSTED', message, { hint: 'give it a policy that is not public' })
 }
 

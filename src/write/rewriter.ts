@@ -174,7 +174,7 @@ export function rewriter(
     ],
     slowsWhenIdle: true,
     retryMinMs: LOOK_MS,
-    onError: (err) => log.debug({ err }, 'could not rewrite; trying again'),
+    onError: (err) => log.debug({ err }, 'background rewrite failed; retrying'),
   })
   return paced
 
@@ -377,7 +377,7 @@ export function rewriter(
     // Wait until an offline or full node can store its slice, because full copies would take twice
     // the space in the meantime.
     if (code === undefined && !isPurged && possibleCode(policies, policiesOf(view), counted)) {
-      throw new DpsError('UNAVAILABLE', 'too few nodes can take a slice now')
+      throw new DpsError('UNAVAILABLE', 'not enough nodes are available for erasure coding')
     }
     const blocks = await blocksOf(cids, signal)
     const isCoded = code !== undefined && isWorthCoding(blocks, code)
@@ -448,7 +448,10 @@ export function rewriter(
     work: (write: Write) => Promise<T>,
   ): Promise<T> {
     if (takers() < init.wanted.copiesMin) {
-      throw new DpsError('UNAVAILABLE', 'too few nodes can take a copy now')
+      throw new DpsError(
+        'UNAVAILABLE',
+        'not enough nodes are available to store the required copies',
+      )
     }
     const write = await components.writes.begin({ ...init, caller: undefined })
     try {

@@ -99,7 +99,7 @@ export function checkCopies(
   const why = problem === undefined ? '' : ` (${problem})`
   throw new DpsError(
     'UNAVAILABLE',
-    `the policy '${strictPolicy}' needs ${plural(copiesMin, 'copy', 'copies')}, and only ${copies} could be made${why}`,
+    `the policy '${strictPolicy}' requires ${plural(copiesMin, 'copy', 'copies')}, but only ${copies} could be made${why}`,
     { hint: 'see which nodes are online: dps-node node ls' },
   )
 }

@@ -456,7 +456,7 @@ export class Write {
     return this.#extentWriter(() => {
       const copies = isCoded ? this.#beginCoded() : this.#copies.beginSpread()
       if (copies !== undefined) return copies
-      throw new DpsError('UNAVAILABLE', 'too few nodes can take a slice now')
+      throw new DpsError('UNAVAILABLE', 'not enough nodes are available for erasure coding')
     })
   }
 

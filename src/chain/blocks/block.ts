@@ -79,17 +79,18 @@ export function formatBlock(block: Block): string {
  * @throws INVALID_ARGUMENT for any other text
  */
 export function parseBlock(text: string): Block {
-  if (text.length > BLOCK_TEXT_MAX) throw invalid(`it has ${text.length} characters`)
+  if (text.length > BLOCK_TEXT_MAX) throw invalid(`it is too long (${text.length} characters)`)
   const lines = text.split('\n')
   if (lines.shift() !== TITLE) throw invalid(`its first line is not "${TITLE}"`)
   const values = Object.entries(FIELDS).map(([name, pattern]) => {
     const line = lines.shift() ?? ''
     const value = line.slice(name.length + 1)
-    if (!line.startsWith(`${name} `) || !pattern.test(value)) throw invalid(`no valid ${name}`)
+    if (!line.startsWith(`${name} `) || !pattern.test(value))
+      throw invalid(`missing or invalid ${name}`)
     return [name, value]
   })
   const { cluster, previous, root, time, ...numbers } = Object.fromEntries(values)
-  if (lines.pop() !== '') throw invalid('it is cut off')
+  if (lines.pop() !== '') throw invalid('it is truncated')
   const block = {
     cluster,
     previous,
@@ -99,11 +100,12 @@ export function parseBlock(text: string): Block {
     voters: lines.map((line) => line.replace(/^voter /, '')),
   } as unknown as Block
   const isSorted = block.voters.every((voter, n) => n === 0 || block.voters[n - 1]! < voter)
-  if (block.voters.length === 0 || !isSorted) throw invalid('its voters are not in order')
+  if (block.voters.length === 0 || !isSorted)
+    throw invalid('its list of voters is empty or not sorted')
   // Reject numbers above 2^53, leading zeros, nonexistent dates, and any other text that
   // `formatBlock` would not produce.
   if (Number.isNaN(block.timeMs) || formatBlock(block) !== text) {
-    throw invalid('its form is not canonical')
+    throw invalid('it is not in canonical form')
   }
   return block
 }
@@ -125,11 +127,11 @@ export function linkProblem(block: Block, previous: Block | undefined): string |
       ? { height: 1, hash: NO_BLOCK }
       : { height: previous.height + 1, hash: blockHash(formatBlock(previous)) }
   if (block.height !== expected.height) return `its height is not ${expected.height}`
-  if (block.previous !== expected.hash) return 'it names another block before it'
+  if (block.previous !== expected.hash) return 'it does not link to the previous block'
   if (previous === undefined) return undefined
   // The time is not compared: the clock may have been ahead when the previous block was signed.
   const isLater = block.index > previous.index && block.term >= previous.term
-  return isLater ? undefined : 'it is older than the block before it'
+  return isLater ? undefined : 'it is older than the previous block'
 }
 
 /**
@@ -149,13 +151,13 @@ export function signatureProblem(
   const signers = new Set<string>()
   for (const signature of signatures) {
     const { signer } = signature
-    if (!block.voters.includes(signer)) return `${signer} signed it and is not a voter`
-    if (!isSignedBy(text, signature)) return `the signature of ${signer} is wrong`
+    if (!block.voters.includes(signer)) return `${signer} signed it but is not a voter`
+    if (!isSignedBy(text, signature)) return `the signature of ${signer} is invalid`
     signers.add(signer)
   }
   const needed = majorityOf(block.voters.length)
   if (signers.size >= needed) return undefined
-  return `${signers.size} of ${block.voters.length} voters signed it, and ${needed} are needed`
+  return `${signers.size} of ${block.voters.length} voters signed it, but ${needed} are required`
 }
 
 function invalid(why: string): DpsError {

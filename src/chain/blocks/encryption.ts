@@ -61,7 +61,7 @@ export class HistoryKey {
       const text = cipher.update(bytes.subarray(HEAD_BYTES, -TAG_BYTES))
       return new Uint8Array(Buffer.concat([text, cipher.final()]))
     } catch (cause) {
-      throw new DpsError('DATA_LOSS', 'encrypted bytes are damaged', { cause })
+      throw new DpsError('DATA_LOSS', 'the encrypted data is damaged', { cause })
     }
   }
 }
@@ -108,7 +108,7 @@ export class HistoryKeys {
     const { value: secrets = [], isCorrupt } = file.readSync()
     if (isCorrupt) {
       throw file.corruptError(
-        `restore it from a backup, or set it aside with: ${file.setAsideCommand()}; other members then send the keys, and on a single node you add the key of the history with: dps-node history key add`,
+        `restore it from a backup, or set it aside with: ${file.setAsideCommand()}; the other members will then send the keys; on a single node, add the history key with: dps-node history key add`,
       )
     }
     for (const secret of secrets) this.#put(new HistoryKey(secret))
@@ -147,7 +147,7 @@ export class HistoryKeys {
     const id = keyIdOf(bytes)
     const key = id && this.#keys.get(id)
     if (key) return key.decrypt(bytes)
-    throw new DpsError('FAILED_PRECONDITION', `the key ${id} of the history is not known here`, {
+    throw new DpsError('FAILED_PRECONDITION', `this node does not have the history key ${id}`, {
       hint: 'add it with: dps-node history key add',
     })
   }

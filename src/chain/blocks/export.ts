@@ -55,7 +55,7 @@ function jsonOf(item: ExportItem): object {
 export function parseExportItem(line: string): ExportItem {
   const item = itemOf(line)
   if (item !== undefined && formatExportItem(item) === `${line}\n`) return item
-  throw new DpsError('INVALID_ARGUMENT', 'it is not a line of an exported history')
+  throw new DpsError('INVALID_ARGUMENT', 'it is not a valid line of an exported history')
 }
 
 function itemOf(line: string): ExportItem | undefined {

@@ -165,7 +165,7 @@ async function scan(path: string, keys: HistoryKeys | undefined): Promise<Scan> 
     } else if ('end' in item) {
       const { end } = item
       isComplete = end.blocks === notes.length && end.pages === pages
-      if (!isComplete) throw damaged(number, 'lines before it are missing')
+      if (!isComplete) throw damaged(number, 'some earlier lines are missing')
     }
   }
   if (!isComplete) throw damaged(number + 1, 'the end of the file is missing')
@@ -183,7 +183,7 @@ function parsed(line: string, number: number) {
       throw otherFormat('this exported history', { format }, wayOut)
     }
     throw new DpsError('INVALID_ARGUMENT', 'this is not an exported history', {
-      hint: 'make one with: dps-node history export FILE',
+      hint: 'create one with: dps-node history export FILE',
     })
   }
 }

@@ -58,23 +58,23 @@ export function formatNote({ text, signatures }: Note): string {
  * @throws INVALID_ARGUMENT for any other text
  */
 export function parseNote(note: string): Note {
-  if (note.length > NOTE_BYTES_MAX) throw invalid(`it has ${note.length} characters`)
+  if (note.length > NOTE_BYTES_MAX) throw invalid(`it is too long (${note.length} characters)`)
   const end = note.lastIndexOf('\n\n') + 1
   if (end === 0) throw invalid('no signatures follow the text')
   const lines = note.slice(end + 1).split('\n')
-  if (lines.pop() !== '') throw invalid('it is cut off')
-  if (lines.length > SIGNATURES_MAX) throw invalid(`it has ${lines.length} signatures`)
+  if (lines.pop() !== '') throw invalid('it is truncated')
+  if (lines.length > SIGNATURES_MAX) throw invalid(`it has too many signatures (${lines.length})`)
   const parsed = { text: note.slice(0, end), signatures: lines.map(parseSignature) }
-  if (formatNote(parsed) !== note) throw invalid('its form is not canonical')
+  if (formatNote(parsed) !== note) throw invalid('it is not in canonical form')
   return parsed
 }
 
 function parseSignature(line: string): NoteSignature {
   const [, signer, base64] = /^\u2014 ([^ ]+) ([A-Za-z0-9+/=]+)$/.exec(line) ?? []
-  if (signer === undefined) throw invalid('a line is not a signature')
+  if (signer === undefined) throw invalid('a signature line is malformed')
   const bytes = new Uint8Array(Buffer.from(base64!, 'base64'))
   if (bytes.length !== KEY_ID_BYTES + SIGNATURE_BYTES) {
-    throw invalid(`the signature of ${signer} has a wrong length`)
+    throw invalid(`the signature of ${signer} has the wrong length`)
   }
   return { signer, signature: bytes.subarray(KEY_ID_BYTES) }
 }

@@ -63,7 +63,7 @@ export function* checkChain(
       if (block === undefined || state === undefined) return
       states++
       if (state.root === block.root) yield* checkTree(state.pages, block.root, checked)
-      else yield `the state that was computed here has another root: ${state.root}`
+      else yield `the locally computed state has a different root: ${state.root}`
     }
   }
   return { blocks, damaged: damaged.size, states }

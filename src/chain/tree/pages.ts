@@ -30,7 +30,7 @@ export function readPage(pages: PageSource, name: PageName): Page {
   if (!isIntact) pages.reportDamage?.(name)
   if (bytes === undefined) throw new DpsError('DATA_LOSS', `page ${name} is missing`)
   if (!isIntact) {
-    throw new DpsError('DATA_LOSS', `page ${name} is damaged: its bytes have another hash`)
+    throw new DpsError('DATA_LOSS', `page ${name} is damaged: its hash does not match`)
   }
   return new Page(name, bytes)
 }
@@ -48,7 +48,10 @@ export function readChild(pages: PageSource, parent: Page, row: number): Page {
     child.rows > 0 &&
     Buffer.compare(child.key(child.rows - 1), parent.key(row)) === 0
   if (!fits) {
-    throw new DpsError('DATA_LOSS', `page ${child.name} doesn't belong below page ${parent.name}`)
+    throw new DpsError(
+      'DATA_LOSS',
+      `page ${child.name} is not a valid child of page ${parent.name}`,
+    )
   }
   return child
 }

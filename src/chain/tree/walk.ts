@@ -56,7 +56,7 @@ export class TreeWalk {
    */
   add(name: PageName, bytes: Uint8Array): void {
     if (pageName(bytes) !== name) {
-      throw new DpsError('DATA_LOSS', `page ${name} is damaged: its bytes have another hash`)
+      throw new DpsError('DATA_LOSS', `page ${name} is damaged: its hash does not match`)
     }
     const page = new Page(name, bytes)
     const link = this.#open.get(name)
@@ -65,7 +65,7 @@ export class TreeWalk {
       (page.level === link.level &&
         page.rows > 0 &&
         compareBytes(page.key(page.rows - 1), link.lastKey) === 0)
-    if (!fits) throw new DpsError('DATA_LOSS', `page ${name} is in a wrong place of its tree`)
+    if (!fits) throw new DpsError('DATA_LOSS', `page ${name} is in the wrong position in its tree`)
     this.#open.delete(name)
     if (page.level === 0) return
     for (let row = 0; row < page.rows; row++) {

@@ -30,7 +30,7 @@ export const audit: CliCommand = async (context, _, options) => {
   entries.reverse()
   if (context.json) for (const entry of entries) context.value(jsonOf(entry))
   else if (entries.length > 0) context.table(entries.map(rowOf), 4)
-  else context.note('nothing was changed or refused')
+  else context.note('no changes or refused requests found')
 }
 
 function jsonOf(entry: AuditEntry) {

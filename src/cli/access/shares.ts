@@ -30,7 +30,7 @@ export const share: CliCommand = async (context, [path], options) => {
   } = options as ShareOptions
   const limits = limitsOf(options)
   if (!upload && Object.keys(limits).length > 0) {
-    throw usageError('only guests who add files have limits', 'add: --upload')
+    throw usageError('limits apply only to upload links', 'add: --upload')
   }
   const { client } = await context.running()
   const ownUrl = await reachableUrl(context)
@@ -57,14 +57,18 @@ export const share: CliCommand = async (context, [path], options) => {
     )
   }
   if (token!.expiresAtMs === 0) {
-    context.note(`the link never expires; end it with: dps-node share rm ${token!.id}`)
+    context.note(`the link never expires; revoke it with: dps-node share rm ${token!.id}`)
   } else if (options.ttl === undefined) {
-    context.note(`the link works for ${LINK_DAYS} days; for one without an end, add: --ttl never`)
+    context.note(
+      `the link expires in ${LINK_DAYS} days; for a link that never expires, add: --ttl never`,
+    )
   }
   if (url === '') {
-    context.note(`only browsers on this machine can open it; ${HOW_TO_LET_OTHERS_IN}`)
+    context.note(`the link works only on this machine; ${HOW_TO_LET_OTHERS_IN}`)
   } else if (ca !== '') {
-    context.note(`it works in your network; browsers warn of it until they trust ${url}/#trust`)
+    context.note(
+      `the link works on your local network; browsers show a security warning until they trust the certificate at ${url}/#trust`,
+    )
   }
 }
 
@@ -81,9 +85,13 @@ export async function reachableUrl(context: CommandContext): Promise<string> {
   if (!context.isDevice) return connected
   const { url } = await client.access.showAddress({}, { signal: context.signal })
   if (url !== '') return url
-  throw new DpsError('FAILED_PRECONDITION', 'the node has no web address for other machines', {
-    hint: `on each node, ${HOW_TO_LET_OTHERS_IN}`,
-  })
+  throw new DpsError(
+    'FAILED_PRECONDITION',
+    'the node has no web address that other machines can reach',
+    {
+      hint: `on each node, ${HOW_TO_LET_OTHERS_IN}`,
+    },
+  )
 }
 
 /**
@@ -153,7 +161,7 @@ function rowOf(token: Token): string[] {
     shown(paths[0] ?? ''),
     `guests ${share === 'drop' ? 'add' : 'read'} files${hasPassword ? ', with a password' : ''}`,
     user === '' ? 'owner' : user,
-    isBroken ? 'broken: its folder or its creator is gone' : end,
+    isBroken ? 'broken: its folder or creator no longer exists' : end,
     share === 'drop' ? useOf(token) : '',
   ]
 }

@@ -35,7 +35,7 @@ export const tokenCreate: CliCommand = async (context, [label = ''], options) =>
     const trusted = ca === '' ? '' : ` DPS_CA=${ca}`
     context.note(`use it on another machine with: export DPS_NODE=${url}${trusted} DPS_TOKEN=…`)
   }
-  context.note(`the token is shown only now; remove it with: dps-node token rm ${token!.id}`)
+  context.note(`the token will not be shown again; revoke it with: dps-node token rm ${token!.id}`)
 }
 
 interface CreateOptions {

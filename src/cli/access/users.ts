@@ -34,7 +34,7 @@ export const userList: CliCommand = async (context) => {
     return
   }
   if (users.length === 0) {
-    context.note('only you can use the drive; add somebody with: dps-node user add NAME')
+    context.note('only you can use the drive; add a user with: dps-node user add NAME')
     return
   }
   context.table(
@@ -43,8 +43,8 @@ export const userList: CliCommand = async (context) => {
   )
   for (const { name, missingPaths } of users) {
     for (const path of missingPaths) {
-      const mend = `create it, or name its new place: dps-node user set ${name} --path FOLDER`
-      context.noteAsIs(`warning: the folder ${shown(path)} of ${name} was moved or removed`)
+      const mend = `recreate it, or set its new location: dps-node user set ${name} --path FOLDER`
+      context.noteAsIs(`warning: ${name}'s folder ${shown(path)} was moved or removed`)
       context.note(mend)
     }
   }
@@ -65,7 +65,7 @@ export const userSet: CliCommand = async (context, [name], options) => {
     throw usageError('nothing to change', 'see: dps-node user set --help')
   }
   if (newPassword && passwordStdin) {
-    throw usageError('give either --new-password or --password-stdin', '')
+    throw usageError('use either --new-password or --password-stdin, not both', '')
   }
   await change(context, String(name), { ...options, isNew: false })
 }
@@ -105,7 +105,7 @@ async function change(
   const isByDefault = isNew && options.path === undefined && writablePaths(user).includes(own)
   if (isByDefault && !answer.createdFolders.includes(own))
     context.noteAsIs(
-      `warning: the folder ${shown(own)} exists already, and ${name} can use its files`,
+      `warning: the folder ${shown(own)} already exists, and ${name} can access the files in it`,
     )
   if (quota !== undefined) {
     const path = folderOf(user)!
@@ -126,9 +126,9 @@ async function change(
   context.table([rowOf(user, quotas)], 2)
   if (answer.password !== '') {
     context.line(`password: ${answer.password}`)
-    context.note('the password is shown only now')
+    context.note('the password will not be shown again')
   }
-  if (endTokens) context.line(`ended ${tokensText(answer.endedTokens)}`)
+  if (endTokens) context.line(`revoked ${tokensText(answer.endedTokens)}`)
   else if (!isNew && (newPassword || passwordStdin))
     await offerToEndTokens(context, name, { mayAsk: !passwordStdin })
 }
@@ -150,7 +150,7 @@ function wantedFolders(
   const givenReadOnly = readPath === undefined ? undefined : (readPath || []).map(plain)
   const twice = givenWritable?.find((each) => givenReadOnly?.includes(each))
   if (twice !== undefined)
-    throw usageError(`${shown(twice)} is given with both --path and --read-path`, 'choose one')
+    throw usageError(`${shown(twice)} was passed to both --path and --read-path`, 'choose one')
 
   const defaults = role === 'admin' ? { paths: ['/'] } : (before ?? defaultFolders())
   const writable =
@@ -159,7 +159,7 @@ function wantedFolders(
     givenReadOnly ?? (defaults.readOnlyPaths ?? []).filter((each) => !writable.includes(each))
   const paths = [...new Set([...writable, ...readOnlyPaths])]
   if (paths.length > 0) return { paths, readOnlyPaths }
-  throw usageError(`${name} would have no folder left`, 'add one with: --path FOLDER')
+  throw usageError(`${name} would have no folders left`, 'add one with: --path FOLDER')
 
   function defaultFolders(): Folders {
     // A personal folder is useless to a reader, who could never write to it.
@@ -182,10 +182,10 @@ async function offerToEndTokens(
   const count = tokens.filter(({ user }) => user === name).length
   if (count === 0) return
   const fact = `${name} still has ${tokensText(count)}`
-  if (mayAsk && (await isConfirmed(context, `${fact}; end them?`))) {
+  if (mayAsk && (await isConfirmed(context, `${fact}; revoke them?`))) {
     const { endedTokens } = await client.access.setUser({ name, endTokens: true }, { signal })
-    context.line(`ended ${tokensText(endedTokens)}`)
-  } else context.note(`${fact}; end them with: dps-node user set ${name} --end-tokens`)
+    context.line(`revoked ${tokensText(endedTokens)}`)
+  } else context.note(`${fact}; revoke them with: dps-node user set ${name} --end-tokens`)
 }
 
 function tokensText(count: number): string {
@@ -204,7 +204,7 @@ function folderOf(folders: Folders): string | undefined {
 function checkHasQuotaFolder(name: string, folders: Folders): void {
   if (folderOf(folders) !== undefined) return
   throw usageError(
-    'a quota needs a user with one writable folder',
+    'a quota requires a user with exactly one writable folder',
     `for example: dps-node user set ${name} --path ${ownFolderOf(name)} --quota 50GB`,
   )
 }
@@ -218,7 +218,7 @@ async function passwordFrom(context: CommandContext): Promise<string> {
   const password = await firstLine(context)
   if (password !== '') return password
   throw usageError(
-    'there is no password on stdin',
+    'no password was provided on stdin',
     'for example: dps-node user set mira --password-stdin < password.txt',
   )
 }

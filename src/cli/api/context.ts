@@ -272,7 +272,7 @@ export class CommandContext {
   requireOwnNode(command: string, advice = 'run it there, without --node and DPS_NODE'): void {
     this.refuseDevice(command)
     if (this.remote === undefined) return
-    const what = `${command} works only on the machine of the node, not through ${this.remote.url}`
+    const what = `${command} must be run on the node's own machine, not through ${this.remote.url}`
     throw usageError(what, advice)
   }
 
@@ -284,8 +284,8 @@ export class CommandContext {
   refuseDevice(command: string): void {
     if (!this.isDevice) return
     throw usageError(
-      `${command} needs a node, and this computer is a device`,
-      'run it on a node; to have a node here, first run: dps-node device leave',
+      `${command} requires a node, but this computer is a device`,
+      'run it on a node; to run a node on this computer, first run: dps-node device leave',
     )
   }
 
@@ -311,12 +311,12 @@ export class CommandContext {
       signal: this.signal,
       onWait: (pid) => {
         if (!this.progress.enabled) return
-        this.note(`note: waiting for process ${pid}, which uses ${tilde(dataDir)}`)
+        this.note(`note: waiting for process ${pid}, which is using ${tilde(dataDir)}`)
       },
     })
     if (found !== undefined && isSuspended(found.pid))
       this.note(
-        `note: process ${found.pid} is suspended and can't answer; resume it with: kill -CONT ${found.pid}`,
+        `note: process ${found.pid} is suspended and can't respond; resume it with: kill -CONT ${found.pid}`,
       )
     return found
   }
@@ -402,7 +402,7 @@ export class CommandContext {
     if (this.remote === undefined && this.io.env.DPS_TOKEN) {
       const advice = offline ? '' : `; to use the token, add --node ${url}`
       this.noteAsIs(
-        `warning: DPS_TOKEN is ignored, and this command has the owner's rights${advice}`,
+        `warning: DPS_TOKEN is ignored, and this command runs with the owner's permissions${advice}`,
       )
     }
     this.#token = token
@@ -432,7 +432,7 @@ export class CommandContext {
     if (this.#saidStale) return
     this.#saidStale = true
     const why = offline ? 'the node is not running' : 'the node has no quorum'
-    const warning = `this may be out of date: ${why}, so changes since ${localTime(since)} are not known here`
+    const warning = `this may be out of date: ${why}, so changes since ${localTime(since)} may be missing`
     if (this.json) this.err.line(JSON.stringify({ warning, staleSince: since }))
     else this.note(`warning: ${warning}`)
   }
@@ -450,7 +450,7 @@ export class CommandContext {
       return new DpsError('UNAVAILABLE', 'the node is stopping', {
         reason: 'NODE_STOPPING',
         cause: error,
-        hint: 'run it again when the node is back; finished work is kept',
+        hint: 'run the command again when the node is back; completed work is kept',
       })
     }
     return error

@@ -70,6 +70,8 @@ export async function introducePublisher(
   client.node.swarmIntroduce(publisher, { signal: ended.signal }).catch((error) => {
     if (ended.signal.aborted) return
     const { message } = context.explain(error)
-    context.noteAsIs(`note: could not connect to the publisher (${message}); searching for others`)
+    context.noteAsIs(
+      `note: could not connect to the publisher (${message}); searching for other peers`,
+    )
   })
 }

@@ -29,7 +29,7 @@ export class LastingNode {
     this.#client = client
     const onOutage = (error: unknown) => {
       const { message } = context.explain(error)
-      context.noteAsIs(`note: ${message}; trying again for ${RETRY_MINUTES} minutes`)
+      context.noteAsIs(`note: ${message}; retrying for up to ${RETRY_MINUTES} minutes`)
     }
     const { signal } = context
     this.#retries = new Retries({ forMs: RETRY_MINUTES * MINUTE_MS, onOutage, signal })

@@ -62,7 +62,7 @@ export async function awaitNode(
       const kill = process.platform === 'win32' ? 'taskkill /f /pid' : 'kill'
       throw new DpsError('FAILED_PRECONDITION', `${tilde(dataDir)} is in use by process ${pid}`, {
         exitCode: 11,
-        hint: `wait until it has ended, or end it with: ${kill} ${pid}`,
+        hint: `wait for it to exit, or stop it with: ${kill} ${pid}`,
       })
     }
     if (waitedMs > NOTICED_MS && !noticed) {

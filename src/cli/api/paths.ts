@@ -78,7 +78,7 @@ export async function checkKept(
 export function isSymlink({ path, target }: Pick<PathEntry, 'path' | 'target'>): DpsError {
   const message = `${path} is a symlink to '${target}'`
   return new DpsError('FAILED_PRECONDITION', message, {
-    hint: 'symlinks are stored, never followed: name its target',
+    hint: 'symlinks are stored but never followed; use the path of the target instead',
   })
 }
 

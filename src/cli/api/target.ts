@@ -56,7 +56,7 @@ export async function parseTarget(given: string): Promise<Target> {
   }
   if (root.length < CID_CHARACTERS_MIN && !given.startsWith('ipfs://')) {
     throw usageError(
-      `${JSON.stringify(shown(given))} is neither a CID nor a path of the cluster`,
+      `${JSON.stringify(shown(given))} is neither a CID nor a path on the drive`,
       withSlash(given),
     )
   }
@@ -71,8 +71,8 @@ export async function parseTarget(given: string): Promise<Target> {
 export async function canonicalCid(text: string): Promise<string> {
   if (isClusterPath(text)) {
     throw usageError(
-      `${shown(text)} is a path of the cluster, but this command takes a CID`,
-      `a file's CID shows with: dps-node stat ${shellWord(text)}`,
+      `${shown(text)} is a path on the drive, but this command takes a CID`,
+      `look up the file's CID with: dps-node stat ${shellWord(text)}`,
     )
   }
   if (text.startsWith(TICKET_PREFIX))
@@ -84,10 +84,10 @@ export async function canonicalCid(text: string): Promise<string> {
 /** Returns `given` if it is a path on the drive, and throws a usage error otherwise. */
 export function clusterPath(given: string): string {
   if (isClusterPath(given)) return given
-  throw usageError(`${shown(given)} is not a path of the cluster`, withSlash(given))
+  throw usageError(`${shown(given)} is not a path on the drive`, withSlash(given))
 }
 
 function withSlash(given: string): string {
-  const rule = "cluster paths start with '/'"
+  const rule = "paths on the drive start with '/'"
   return /^[./]/.test(given) ? rule : `${rule}: ${shellWord(`/${shown(given)}`)}`
 }

@@ -51,7 +51,7 @@ export function parseTicket(text: string): Ticket {
   const encoded = text.slice(TICKET_PREFIX.length).replace(/\s/g, '')
   const ticket = encoded.length > CHARACTERS_MAX ? undefined : attempt(() => decode(encoded))
   if (ticket !== undefined) return ticket
-  throw usageError('the ticket is incomplete or mistyped', 'copy all of it again')
+  throw usageError('the ticket is incomplete or mistyped', 'copy the whole ticket again')
 }
 
 function decode(encoded: string): Ticket | undefined {

@@ -9,7 +9,7 @@ import { EXIT_PARTLY, usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'
 import { answerTo } from '../questions.js'
 
-const SET_ONE = 'set that up: dps-node alerts mail ADDRESS'
+const SET_ONE = 'set up email alerts with: dps-node alerts mail ADDRESS'
 
 async function channelsOf(context: CommandContext): Promise<AlertChannel[]> {
   const { client } = await context.running()
@@ -25,14 +25,14 @@ export const alertsList: CliCommand = async (context) => {
   const rowOf = ({ kind, target, isShared, problem }: AlertChannel) => [
     kind,
     shown(target),
-    isShared ? 'all nodes' : 'a setting of this node',
+    isShared ? 'all nodes' : 'this node only',
     shown(problem),
   ]
   if (context.json)
     for (const { kind, target, isShared, problem } of channels)
       context.value({ kind, target, shared: isShared, problem: problem || null })
   else context.table(channels.map(rowOf), 1)
-  if (channels.length === 0) context.note(`no alerts are sent; ${SET_ONE}`)
+  if (channels.length === 0) context.note(`alerts are not set up; ${SET_ONE}`)
   return channels.some(({ problem }) => problem !== '') ? EXIT_PARTLY : 0
 }
 
@@ -56,18 +56,21 @@ export const alertsWebhook: CliCommand = async (context) => {
 }
 
 async function secret(context: CommandContext, what: string, form: string): Promise<string> {
-  const answer = await answerTo(context, `Type ${what}, as ${form} (not shown): `, {
+  const answer = await answerTo(context, `Enter ${what} as ${form} (input is hidden): `, {
     isSecret: true,
   })
   if (answer !== '') return answer
-  throw usageError(`${what} is needed, as ${form}`, 'type it at the prompt, or pass it on stdin')
+  throw usageError(
+    `${what} is required, in the form ${form}`,
+    'type it at the prompt, or pass it on stdin',
+  )
 }
 
 async function set(context: CommandContext, kind: string, request: Init<SetAlertChannelRequest>) {
   const { client } = await context.running()
   await client.monitor.setAlertChannel(request, { signal: context.signal })
   if (context.json) context.value({ event: 'set', kind })
-  else context.line('the test message was accepted; all nodes now send their alerts there')
+  else context.line('the test message was accepted; all nodes will now send alerts to this address')
 }
 
 /**
@@ -78,7 +81,7 @@ export const alertsTest: CliCommand = async (context) => {
   const { client } = await context.running()
   const channels = await channelsOf(context)
   if (channels.length === 0)
-    throw new DpsError('NOT_FOUND', 'no alerts are sent', { hint: SET_ONE })
+    throw new DpsError('NOT_FOUND', 'alerts are not set up', { hint: SET_ONE })
   let exitCode = 0
   for (const { kind, target } of channels) {
     const error = await client.monitor
@@ -99,5 +102,5 @@ export const alertsRemove: CliCommand = async (context, [given]) => {
   const kind = given as AlertChannel['kind']
   await client.monitor.removeAlertChannel({ kind }, { signal: context.signal })
   if (context.json) context.value({ event: 'removed', kind })
-  else context.line(`removed the ${kind === 'mail' ? 'mail address' : kind} of the cluster`)
+  else context.line(`removed the cluster's ${kind === 'mail' ? 'email address' : kind}`)
 }

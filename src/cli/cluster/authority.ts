@@ -15,7 +15,7 @@ export const authorityShow: CliCommand = async (context) => {
   printAuthorities(context, answer)
   if (answer.current === undefined) {
     context.note(
-      'the cluster has no certificate authority; the first node that answers other machines creates it',
+      'the cluster has no certificate authority yet; one is created when a node first serves other machines',
     )
   }
 }
@@ -26,13 +26,13 @@ export const authorityShow: CliCommand = async (context) => {
  */
 export const authorityReplace: CliCommand = async (context, _, options) => {
   const { client } = await context.running()
-  const question = 'each device must then trust the new authority\ngo on?'
+  const question = 'every device will have to trust the new certificate authority\ncontinue?'
   if (options.force !== true && isAsked(context) && !(await isConfirmed(context, question))) {
     throw new DpsError('FAILED_PRECONDITION', 'nothing was changed')
   }
   printAuthorities(context, await client.cluster.replaceAuthority({}, { signal: context.signal }))
   context.note(
-    'on each device, remove the former authority and trust the new one, which each node has at /ca.crt; change DPS_CA',
+    'on each device, remove the old certificate authority and trust the new one, which every node serves at /ca.crt; then update DPS_CA',
   )
 }
 

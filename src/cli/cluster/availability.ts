@@ -26,17 +26,17 @@ export function availabilityOf(machines: readonly Machine[]): string {
     const one = list(steady, 'conjunction')
     const [who, have] =
       others.length === 1 ? [others[0]!.name, 'it has'] : ['the others', 'they have']
-    return `while ${list(others, 'disjunction')} is off, ${one} reads and writes; while ${one} is off, ${who} can only read the files that ${have}`
+    return `if ${list(others, 'disjunction')} is offline, ${one} can still read and write; if ${one} is offline, ${who} can only read the files that ${have}`
   }
   if (steady.length === 2 && partTime.length === 0) {
-    return `while ${list(steady, 'disjunction')} is off, nothing can be changed, and the other one can only read the files that it has`
+    return `if ${list(steady, 'disjunction')} is offline, the drive is read-only, and the other machine can only read the files that it has`
   }
   if (storing.length === 1) {
-    return `while ${storing[0]!.name} is off, the files are missing that no other machine has; while any other one is off, the rest read and write`
+    return `if ${storing[0]!.name} is offline, files stored only there are unavailable; if any other machine is offline, the rest can still read and write`
   }
   if (steady.length === 2) {
-    const third = partTime.length === 1 ? partTime[0]!.name : 'the part-time node that votes'
-    return `while any one machine is off, the others read and write; while ${third} and another one are off, nothing can be changed`
+    const third = partTime.length === 1 ? partTime[0]!.name : 'the voting part-time node'
+    return `if any one machine is offline, the others can still read and write; if ${third} and one more machine are offline, the drive is read-only`
   }
-  return 'while any one machine is off, the others read and write'
+  return 'if any one machine is offline, the others can still read and write'
 }

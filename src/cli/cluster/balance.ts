@@ -17,11 +17,11 @@ export const balanceStatus: CliCommand = async (context) => {
   }
   const { movingBytes, leftBytes, rateBytesPerSecond, secondsLeft } = status
   const allBytes = movingBytes + leftBytes
-  if (allBytes === 0) context.line('Nothing has to move')
+  if (allBytes === 0) context.line('No data needs to be moved')
   else {
     const rate = rateBytesPerSecond > 0 ? `, at ${humanBytes(rateBytesPerSecond)}/s` : ''
     const time = secondsLeft === undefined ? '' : `, about ${humanTime(secondsLeft * 1000)} left`
-    context.line(`${humanBytes(allBytes)} still move to other nodes${rate}${time}`)
+    context.line(`${humanBytes(allBytes)} left to move to other nodes${rate}${time}`)
   }
   const { nodes } = await client.durability.listNodes({}, { signal })
   const labelOf = context.peerLabels(nodes.map(({ peerId }) => peerId))

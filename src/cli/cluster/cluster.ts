@@ -87,7 +87,7 @@ function statusScreen(context: CommandContext, answer: ClusterStatusResponse): v
   if (context.verbose) {
     row('Term', grouped(answer.term))
     row('Committed', grouped(commitIndex))
-    row('Applied', `${grouped(answer.appliedIndex)} here, as ${answer.role}`)
+    row('Applied', `${grouped(answer.appliedIndex)} on this node (${answer.role})`)
   }
   const rows = members.map((member) => [
     `  ${member.peerId === answer.peerId ? '*' : ' '} ${labelOf(member.peerId)}`,
@@ -95,7 +95,7 @@ function statusScreen(context: CommandContext, answer: ClusterStatusResponse): v
     ...(context.verbose ? [member.peerId === leader ? 'leader' : member.role] : []),
     member.state,
     lagOf(member.appliedIndex, commitIndex),
-    member.lastHeardMs === undefined ? '' : `heard ${humanTime(member.lastHeardMs)} ago`,
+    member.lastHeardMs === undefined ? '' : `last seen ${humanTime(member.lastHeardMs)} ago`,
   ])
   row('Members', String(members.length))
   context.table(rows, 1)
@@ -132,7 +132,7 @@ export const clusterInvite: CliCommand = async (context, _, options) => {
   }
   context.line(answer.token)
   const who = answer.uses === 1 ? 'one node' : `${answer.uses} nodes`
-  context.note(`lets ${who} join until ${localTime(answer.expires)}; keep it secret`)
+  context.note(`this token lets ${who} join until ${localTime(answer.expires)}; keep it secret`)
   noteNewMachine(context, 'start a node and give it this token', 'cluster join TOKEN')
 }
 
@@ -177,7 +177,7 @@ export const clusterJoin: CliCommand = async (context, [argument], options) => {
   const { client } = await context.running()
   const importUnder = (options.importUnder as string | undefined) ?? ''
   const token = argument === '-' ? await firstLine(context) : String(argument)
-  if (token === '') throw usageError('no token came from stdin')
+  if (token === '') throw usageError('no token was provided on stdin')
   const { kind: given, capacityBytes = 0 } = nodeKindOf(options)
   const isLaptop = given === undefined && !context.isRemote && (await context.io.hasBattery())
   // If the token was read from stdin, stdin is now closed and we can't prompt.
@@ -200,15 +200,15 @@ export const clusterJoin: CliCommand = async (context, [argument], options) => {
   })
   if (context.json) return
   if (kind === 'witness') {
-    context.note('this node is a witness: it votes, and stores no files')
+    context.note('this node is a witness: it votes but stores no files')
   } else if (isSpare) {
     context.note(
-      'this node gets a copy of everything that fits; see how far that is: dps-node status',
+      'this node will keep a copy of everything that fits; check the progress with: dps-node status',
     )
   } else if (usableBytes !== undefined && usableBytes >= MIB) {
     context.note(`with this node, the cluster can store ${humanBytes(usableBytes)} more`)
   } else if (usableBytes !== undefined) {
-    context.note('this node gets copies of the files, and adds no room for more of them yet')
+    context.note('this node will store copies of the files, but does not add capacity yet')
   }
   if (imported > 0)
     context.note(`${count(imported, 'file')} ${imported === 1 ? 'is' : 'are'} at ${importUnder}`)
@@ -221,7 +221,7 @@ export const clusterJoin: CliCommand = async (context, [argument], options) => {
 }
 
 const PART_TIME_PROPOSAL =
-  'This machine has a battery. As a part-time node it may be off at any time, and its copies of files are extra ones.\nJoin as a part-time node?'
+  'This machine has a battery. As a part-time node, it can go offline at any time, and it stores only extra copies of files.\nJoin as a part-time node?'
 
 /**
  * Explains what works while a machine is offline, and suggests alternative setups. Prints nothing
@@ -258,7 +258,7 @@ async function noteAvailability(
   }))
   const spares = machines.filter(({ kind }) => kind === 'part-time')
   const canBeThree = machines.length === 3 && spares.length > 0
-  const question = `With three machines that are always on, the drive continues when any one fails. Will ${spares.map(({ name }) => name).join(' and ')} always be on?`
+  const question = `With three machines that are always on, the drive keeps working if any one of them fails. Will ${spares.map(({ name }) => name).join(' and ')} always be on?`
   if (canBeThree && mayAsk && (await isConfirmed(context, question))) {
     for (const spare of spares.splice(0)) {
       await client.durability.setNode({ node: spare.peerId, kind: 'full-time' }, call)
@@ -267,12 +267,13 @@ async function noteAvailability(
   }
   const own = machines.find(({ peerId }) => peerId === self)
   const isSpare = own?.kind === 'part-time'
-  if (isSpare && isDefault) context.note('this machine is a spare, so it may be off at any time')
+  if (isSpare && isDefault)
+    context.note('this machine is a spare, so it can go offline at any time')
   context.note(availabilityOf(machines))
   const toFullTime = spares.map(({ name }) => `: dps-node node set ${shellWord(name)} --full-time`)
   if (canBeThree && spares.length > 0) {
     context.note(
-      `if all three machines are always on, the drive can continue when any one fails${toFullTime.join('; then')}`,
+      `if all three machines are always on, the drive can keep working when any one of them fails${toFullTime.join('; then')}`,
     )
   } else if (isSpare && isDefault && machines.length === 2) {
     context.note(`to make every change wait for both machines instead${toFullTime[0]}`)
@@ -280,22 +281,22 @@ async function noteAvailability(
   const other = machines.find(({ peerId }) => peerId !== self)!
   if (isDefault && machines.length === 2 && spares.length === 0 && other.kind === 'full-time') {
     context.note(
-      `if ${other.name} is often off, make it a spare: dps-node node set ${shellWord(other.name)} --part-time`,
+      `if ${other.name} is often offline, make it a spare: dps-node node set ${shellWord(other.name)} --part-time`,
     )
   }
   const ownName = nodes.find(({ peerId }) => peerId === self)?.name
   if (own !== undefined && ownName && own.name !== ownName) {
     context.note(
-      `another member has the name ${ownName} too; give this one (${own.name}) its own: dps-node node set ${own.name} --name NAME`,
+      `another member is also named ${ownName}; rename this one (${own.name}) with: dps-node node set ${own.name} --name NAME`,
     )
   }
   if (proposesPartTime && own?.kind === 'full-time') {
     context.note(
-      `this machine has a battery; if it is often off, run: dps-node node set ${shellWord(own.name)} --part-time`,
+      `this machine has a battery; if it is often offline, run: dps-node node set ${shellWord(own.name)} --part-time`,
     )
   } else if (machines.length === 2 && machines.every(({ kind }) => kind === 'full-time')) {
     context.note(
-      'if one of them is often off, let the other work alone with: dps-node node set NAME --part-time',
+      'if one machine is often offline, let the other work without it: dps-node node set NAME --part-time',
     )
   }
   return isSpare
@@ -332,10 +333,10 @@ export const clusterLeave: CliCommand = async (context, _, options) => {
     })
     return
   }
-  context.line(`left ${leftClusterId}; this node is now ${clusterId}, a cluster of one`)
+  context.line(`left ${leftClusterId}; this node is now ${clusterId}, a single-node cluster`)
   warnOfCopies(context, onlyCopies)
-  context.note('the files that this cluster placed here stay on the disk')
-  context.note(`if nobody needs them, free their space with: dps-node gc --former`)
+  context.note('the files that the old cluster stored on this node remain on disk')
+  context.note(`if they are no longer needed, free the space with: dps-node gc --former`)
   noteKept(context, keptAside)
 }
 
@@ -364,7 +365,8 @@ function change(
   return async (context, [peer]) => {
     const { peerId, role } = await act(context, String(peer))
     if (context.json) context.value({ event, peerId, role })
-    else context.line(event === 'transferred' ? `${peerId} leads` : `${event} ${peerId}`)
+    else
+      context.line(event === 'transferred' ? `${peerId} is now the leader` : `${event} ${peerId}`)
   }
 }
 
@@ -382,7 +384,7 @@ export const clusterRestored: CliCommand = async (context) => {
   if (context.json) context.value({ event: 'restored' })
   else context.line('marked the drive as restored: clients that have newer files will merge them')
   context.note(
-    'devices, tokens and people that were removed since then work again: remove them once more',
+    'devices, tokens and users that were removed after the backup have access again; remove them again',
   )
 }
 
@@ -402,15 +404,15 @@ export const clusterRecover: CliCommand = async (context, _, options) => {
   for (const warning of warnings) context.note(`warning: ${warning}`)
   if (!force) {
     throw new DpsError('FAILED_PRECONDITION', 'recover: nothing was changed', {
-      hint: `to go on with what this node has: dps-node cluster recover --force`,
+      hint: `to continue with the data on this node: dps-node cluster recover --force`,
     })
   }
-  context.line(`recovered ${formerClusterId} as ${clusterId}, with this node alone`)
+  context.line(`recovered ${formerClusterId} as ${clusterId}, with this node as its only member`)
   for (const peerId of lost) context.line(`no longer a member: ${peerId}`)
   noteKept(context, keptAside)
   if (lost.length === 0) return
-  context.note('if one of them is in other hands, lock it out: dps-node node remove --lost NAME')
-  context.note(`invite the others again with: dps-node cluster invite`)
+  context.note('if one of them was lost or stolen, lock it out: dps-node node remove --lost NAME')
+  context.note(`invite the other nodes again with: dps-node cluster invite`)
 }
 
 const MIB = 1024 * 1024
@@ -425,7 +427,8 @@ function longCall({ signal }: CommandContext) {
 }
 
 function noteKept(context: CommandContext, path: string): void {
-  if (path !== '') context.note(`the paths of the former cluster are kept in ${tilde(path)}`)
+  if (path !== '')
+    context.note(`the file listing of the previous cluster was saved in ${tilde(path)}`)
 }
 
 /** Prints a warning if the node that left had the only copies of some files. */

@@ -36,7 +36,7 @@ function printDisks(context: CommandContext, disks: readonly NodeDisk[]): void {
       isOpen(state) ? `${humanBytes(usedBytes)} used` : '',
       isOpen(state) && capacityBytes > 0 ? `${humanBytes(leftBytes)} free` : '',
       celsius > 0 ? `${celsius} °C` : '',
-      hoursOn > 0 ? `${(hoursOn / HOURS_OF_YEAR).toFixed(1)} years on` : '',
+      hoursOn > 0 ? `${(hoursOn / HOURS_OF_YEAR).toFixed(1)} years powered on` : '',
     ],
   )
   context.table(rows, 1)
@@ -67,9 +67,9 @@ export const diskAdd: CliCommand = async (context, [folder], { capacity }) => {
   )
   if (usableBytes === undefined) return
   if (usableBytes >= MIB) {
-    context.line(`with it, the cluster can store ${humanBytes(usableBytes)} more`)
+    context.line(`with this disk, the cluster can store ${humanBytes(usableBytes)} more`)
   } else {
-    const why = 'each file has copies on several nodes, so the others need more space too'
+    const why = 'each file is stored on several nodes, so the other nodes need more space too'
     context.note(`note: the cluster can't store more files yet: ${why}`)
   }
 }
@@ -86,7 +86,7 @@ export const diskProtect: CliCommand = async (context, given) => {
   context.line(`${layout}.`)
   printDisks(context, disks)
   context.note(
-    'existing files are protected in the background; see how far that is: dps-node status',
+    'existing files are being protected in the background; check the progress with: dps-node status',
   )
 }
 
@@ -114,9 +114,9 @@ export const diskRetire: CliCommand = async (context, [given], options) => {
   )
   if (unread !== undefined) {
     await confirmLoss(context, {
-      warning: `${shown(tilde(unread.path))} is ${unread.state}, so its files can't be moved. This gives up those that have no other copy`,
+      warning: `${shown(tilde(unread.path))} is ${unread.state}, so its files can't be moved. Files that have no other copy will be lost`,
       force: options.force === true,
-      hint: 'mount it again, or list these files: dps-node repair ls; if the disk is lost for good: --force',
+      hint: 'mount the disk again, or list the affected files: dps-node repair ls; if the disk is permanently lost: --force',
     })
   }
   context.progress.start('moving')
@@ -130,10 +130,10 @@ export const diskRetire: CliCommand = async (context, [given], options) => {
     else
       context.line(
         unread
-          ? `gave up ${place}`
-          : leftOn(folderVaults.length > 0 ? `the drive of ${place}` : place, folderVaults),
+          ? `retired ${place} without moving its files`
+          : leftOn(folderVaults.length > 0 ? `the disk containing ${place}` : place, folderVaults),
       )
-    warnOfFolderVaults(context, 'that drive', folderVaults)
+    warnOfFolderVaults(context, 'that disk', folderVaults)
     return
   }
   throw unfinished()

@@ -42,7 +42,7 @@ export const repairStatus: CliCommand = async (context) => {
   if (underReplicated === 0) {
     const balance = await client.durability.balanceStatus({}, { signal: context.signal })
     const bytes = balance.movingBytes + balance.leftBytes
-    if (bytes > 0) row('Moving', `${humanBytes(bytes)} to emptier nodes`)
+    if (bytes > 0) row('Moving', `${humanBytes(bytes)} to nodes with more free space`)
   }
   if (secondsLeft === null) return
   const rate = rateBytesPerSecond > 0 ? `, at ${humanBytes(rateBytesPerSecond)}/s` : ''
@@ -104,7 +104,7 @@ export const nodeSet: CliCommand = async (context, [given], options) => {
     ...(options.name !== undefined && { name: String(options.name) }),
   }
   if (Object.keys(changes).length === 0) {
-    throw usageError('there is nothing to change', 'see: dps-node node set --help')
+    throw usageError('nothing to change', 'see: dps-node node set --help')
   }
   const { client } = await context.running()
   const { peerId } = await client.durability.setNode(
@@ -113,7 +113,7 @@ export const nodeSet: CliCommand = async (context, [given], options) => {
   )
   if (context.json) context.value({ event: 'changed', peerId, ...changes })
   else context.line(`changed ${shown(node)}`)
-  if (changes.kind === 'witness') context.note('files on it move to the other nodes')
+  if (changes.kind === 'witness') context.note('its files will be moved to the other nodes')
 }
 
 /**
@@ -122,8 +122,7 @@ export const nodeSet: CliCommand = async (context, [given], options) => {
  */
 export function nodeKindOf(options: Options): { kind?: NodeKind; capacityBytes?: number } {
   const kinds = (['witness', 'partTime', 'fullTime'] as const).filter((each) => options[each])
-  if (kinds.length > 1)
-    throw usageError('a node can only be one of these: full-time, part-time, witness')
+  if (kinds.length > 1) throw usageError('use only one of --full-time, --part-time and --witness')
   const [kind] = kinds
   const { capacity } = options
   return {
@@ -145,7 +144,7 @@ export const nodeUndrain: CliCommand = async (context, [node]) => {
   const { signal } = context
   const { peerId } = await client.durability.undrainNode({ node: String(node) }, { signal })
   if (context.json) context.value({ event: 'undrained', peerId })
-  else context.line(`${shown(String(node))} gets files again`)
+  else context.line(`${shown(String(node))} will receive files again`)
 }
 
 /**

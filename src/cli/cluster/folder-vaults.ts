@@ -35,7 +35,7 @@ export function warnOfFolderVaults(
 ): void {
   for (const name of folderVaults) {
     context.note(
-      `warning: the vault '${shown(name)}' is a folder on ${place}, and its backups and cold files don't move by themselves`,
+      `warning: the vault '${shown(name)}' is a folder on ${place}, and its backups and cold files are not moved automatically`,
     )
     context.note(
       `don't erase that folder; copy it elsewhere, and run on the node that has the copy: dps-node vault set ${shellWord(name)} --location FOLDER`,
@@ -50,7 +50,7 @@ export function warnOfFolderVaults(
 export function howToMoveFiles(node: string, folderVaults: readonly string[]): string {
   const first =
     folderVaults.length > 0
-      ? 'move its vaults as said above, and its other files with'
+      ? 'move its vaults as described above, and its other files with'
       : 'move its files first'
   return `${first}: dps-node node drain ${shellWord(node)}`
 }

@@ -12,7 +12,7 @@ function printWords(context: CommandContext, { id, words }: { id: string; words:
 export const keyCreate: CliCommand = async (context) => {
   const { client } = await context.node()
   printWords(context, await client.history.createHistoryKey({}, { signal: context.signal }))
-  context.note('write these words down: without them, nobody can read exported files')
+  context.note('write these words down: without them, exported history files cannot be decrypted')
 }
 
 /**

@@ -41,7 +41,7 @@ export const historyList: CliCommand = async (context, _, { count: limit = 0 }) 
     else context.table(blocks.map(hasTotals ? blockRow : shortRow), hasTotals ? 5 : 2)
     if (context.out.closed) return
   }
-  if (isEmpty) context.note('there are no blocks yet; make one with: dps-node history seal')
+  if (isEmpty) context.note('there are no blocks yet; create one with: dps-node history seal')
 }
 
 function blockJson(block: Block): Record<string, unknown> {
@@ -143,7 +143,7 @@ export const historyRestore: CliCommand = async (context, [name, given], options
     context.line(`restored ${count(files, 'file')}, ${count(folders, 'folder')}${some}`)
   }
   for (const failure of failures) context.noteAsIs(`warning: ${failure}`)
-  if (failed > failures.length) context.note(`warning: ${grouped(failed)} entries failed in all`)
+  if (failed > failures.length) context.note(`warning: ${grouped(failed)} entries failed in total`)
   return failed === 0 ? 0 : EXIT_PARTLY
 }
 
@@ -205,7 +205,7 @@ async function checkContents(context: CommandContext): Promise<CheckSealedConten
     const blocks =
       firstHeight === lastHeight ? `block ${firstHeight}` : `blocks ${firstHeight} to ${lastHeight}`
     if (context.json) context.value({ event: 'missing', path, cause, firstHeight, lastHeight })
-    else context.line(`${cause}: ${shown(path)} of ${blocks}`)
+    else context.line(`${cause}: ${shown(path)} in ${blocks}`)
   }
   return contents
 }
@@ -254,10 +254,10 @@ function summarize(
   context.line(`checked ${count(blocks, 'block')}: ${verdict}`)
   if (contents !== undefined) context.line(contentsLine(contents))
   if (unknownKey !== undefined) {
-    context.note('note: the states of the blocks are encrypted, and were not checked')
+    context.note('note: the sealed states are encrypted and were not checked')
     context.note(`add the key ${unknownKey} with: dps-node history key add`)
   } else if (states < blocks) {
-    context.note(`note: ${place} has the sealed states of ${grouped(states)} of them`)
+    context.note(`note: ${place} has sealed states for only ${grouped(states)} of these blocks`)
   }
   return exitCode
 }
@@ -281,5 +281,5 @@ export const historyExport: CliCommand = async (context, [file], { force }) => {
   )
   const name = displayPath(io.cwd, path)
   context.line(`saved ${shown(name)}`)
-  context.note(`check it anywhere with: dps-node history verify ${shellWord(name)}`)
+  context.note(`verify it on any machine with: dps-node history verify ${shellWord(name)}`)
 }

@@ -46,8 +46,8 @@ export async function* checkAgainst<Step>(
   if (found === hash) return summary
   const what =
     found === undefined
-      ? 'it is missing, although it existed once'
-      : `it is another block than the given one with the hash ${hash}`
+      ? 'the block is missing, although it existed earlier'
+      : `the block does not match the expected hash ${hash}`
   yield { height, what }
   return { ...summary, damaged: summary.damaged + 1 }
 }
@@ -56,8 +56,8 @@ function knownBlock(given: string): KnownBlock {
   const [, height, hash] = /^([1-9]\d{0,14})-([0-9a-f]{64})$/i.exec(given.trim()) ?? []
   if (hash !== undefined) return { height: Number(height), hash: hash.toLowerCase() }
   throw usageError(
-    `${given}: not the text of a block`,
-    'print the text with: dps-node history show HEIGHT --qr',
+    `${given}: not a valid block reference`,
+    "print a block's reference with: dps-node history show HEIGHT --qr",
   )
 }
 

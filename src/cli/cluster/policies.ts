@@ -22,9 +22,9 @@ export const policyList: CliCommand = async (context) => {
   context.table(policies.map(rowOf), 1)
   context.note('other numbers work too: 1-copies to 9-copies, and erasure codes from 2+1 to 16+4')
   context.note(
-    'with too few nodes, files get fewer copies, or whole copies in place of an erasure code',
+    'with too few nodes, files get fewer copies, or full copies instead of erasure coding',
   )
-  context.note('tiny files always get whole copies')
+  context.note('very small files are always stored as full copies')
 }
 
 /** Runs `policy show`: prints one storage policy. */
@@ -51,11 +51,11 @@ export const policySet: CliCommand = async (context, [name], options) => {
   } = options as SetOptions
   if ((replicas === undefined) === (erasure === undefined)) {
     const hint = 'for example: dps-node policy set photos --replicas 3'
-    throw usageError('give either --replicas or --erasure', hint)
+    throw usageError('specify exactly one of --replicas and --erasure', hint)
   }
   if ((coldAfter === undefined) !== (vault === undefined)) {
     throw usageError(
-      '--cold-after and --vault need each other',
+      '--cold-after and --vault must be used together',
       'for example: --cold-after 90d --vault offsite',
     )
   }
@@ -107,15 +107,15 @@ export const policyApply: CliCommand = async (context, [path, name], options) =>
   })
   show(context, applied)
   context.note(
-    'files below it get this policy now; see how far the copies are: dps-node repair status',
+    'this policy is now being applied to the files under this path; check the progress with: dps-node repair status',
   )
   if (applied.heldBack === undefined) return
   const { files, sizeBytes, example } = applied.heldBack
   const which = files === 1 ? shown(example) : `${files} files, for example ${shown(example)},`
   context.noteAsIs(
-    `note: ${which} (${humanBytes(sizeBytes)}) ${files === 1 ? 'is' : 'are'} stored as before, while earlier versions, the trash, other paths or pins with a stricter policy have the same bytes`,
+    `note: ${which} (${humanBytes(sizeBytes)}) ${files === 1 ? 'is' : 'are'} stored as before, for as long as the same data belongs to earlier versions, the trash, other paths or pins with a stricter policy`,
   )
-  context.note('hint: see until when earlier versions are kept: dps-node trash ls --all')
+  context.note('hint: see how long earlier versions are kept: dps-node trash ls --all')
 }
 
 /** Runs `policy rm`: deletes a named storage policy. */
@@ -171,10 +171,10 @@ function rowOf(policy: Policy): string[] {
   return [
     name,
     details.join(', '),
-    shards === needed ? 'no node may fail' : `any ${count(shards - needed, 'node')} may fail`,
+    shards === needed ? 'no redundancy' : `can lose ${count(shards - needed, 'node')}`,
     times === 1 ? 'no extra space' : `${times} times the size`,
     nodes >= shards
-      ? `room for ${humanBytes(usableBytes)}${policy.overflows ? ', and more in the overflow' : ''}`
+      ? `${humanBytes(usableBytes)} available${policy.overflows ? ', plus the overflow vault' : ''}`
       : `${count(shards - nodes, 'more node')} needed`,
   ]
 }

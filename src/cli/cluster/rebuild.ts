@@ -55,7 +55,7 @@ export const historyImport: CliCommand = async (context, [file], { to }) => {
   if (context.json) context.value({ height, time, files, failed, path: target })
   else context.line(`imported ${count(files, 'file')} as of ${localTime(time)} to ${shown(target)}`)
   for (const failure of failures) context.noteAsIs(`warning: ${failure}`)
-  if (failed > failures.length) context.note(`warning: ${grouped(failed)} entries failed in all`)
+  if (failed > failures.length) context.note(`warning: ${grouped(failed)} entries failed in total`)
   return failed === 0 ? 0 : EXIT_PARTLY
 }
 

@@ -88,9 +88,9 @@ export async function removeMember(
   }
   printCredentials(context, 'keep', kept)
   for (const name of removal.folderVaults)
-    context.note(`don't erase the folder of the vault '${shown(name)}' with it`)
+    context.note(`when you erase the machine, keep the folder of the vault '${shown(name)}'`)
   context.note(
-    `its disk still has the keys of the cluster; if you can't erase it, run: dps-node node remove --lost ${peerId}`,
+    `its disk still contains the cluster's keys; if you can't erase it, run: dps-node node remove --lost ${peerId}`,
   )
 }
 
@@ -108,20 +108,20 @@ async function confirmRemoval(
     if (files > names.length) context.note(`and ${grouped(files - names.length)} more`)
     const warning = `${count(files, 'file')} can't be read without ${shown(peer)}`
     return confirmLoss(context, {
-      warning: lost ? warning : `${warning}, until it joins again with its disks`,
+      warning: lost ? warning : `${warning} until it rejoins with its disks`,
       force,
       hint: lost
         ? 'to lock it out anyway, add --force'
-        : `if the node still runs, ${howToMoveFiles(peer, folderVaults)}; to remove it anyway, add --force`,
+        : `if the node is still running, ${howToMoveFiles(peer, folderVaults)}; to remove it anyway, add --force`,
     })
   }
   // Scripts continue without confirmation, because revoked access can be granted again.
   const endsAccess = lost ? !wasLost : revoked.some(({ kind }) => kind !== 'invitation')
   if (force || !endsAccess || !isAsked(context)) return
   const warning = lost
-    ? `this locks ${shown(peer)} out for good, logs everybody out, and replaces the certificate authority`
-    : `the tokens, links and S3 keys above stop working; --keep-access keeps them`
-  if (await isConfirmed(context, `${warning}\ngo on?`)) return
+    ? `this permanently locks out ${shown(peer)}, logs out all users, and replaces the certificate authority`
+    : `the tokens, links and S3 keys listed above will stop working; use --keep-access to keep them`
+  if (await isConfirmed(context, `${warning}\ncontinue?`)) return
   throw new DpsError('FAILED_PRECONDITION', 'nothing was changed')
 }
 
@@ -145,10 +145,10 @@ export function printCredentials(
 
 const READABLE = [
   'the files and earlier versions that were stored or cached on it',
-  'the logins of vaults, and all that these have until now',
-  'the password of the mail server and the webhook for alerts',
-  'the names, sizes and times of all files of the cluster, and their history, up to its removal',
-  'histories that were exported with the old key, and whatever was published',
+  'the vault credentials, and everything stored in the vaults so far',
+  'the mail server password and the webhook URL for alerts',
+  'the names, sizes and times of all files in the cluster, and their history, up to the time of removal',
+  'histories that were exported with the old key, and anything that was published',
   'the hashes of all passwords, from which weak passwords can be guessed',
   'the secrets in its own settings',
 ]
@@ -172,27 +172,27 @@ function reportLockOut(
   const hasRevoked = (kind: string) => removal.revoked.some((each) => each.kind === kind)
   const steps = [
     away.length > 0 &&
-      `start ${away.join(', ')} soon: a member trusts the lost machine until it has caught up`,
+      `start ${away.join(', ')} soon: an offline member keeps trusting the lost machine until it has caught up`,
     ...removal.folderVaults.map(
       (name) =>
-        `the vault '${name}' was a folder on it. Add a new vault, or if you still have that folder: dps-node vault set ${name} --location FOLDER`,
+        `the vault '${name}' was a folder on the lost machine. Add a new vault, or if you still have that folder: dps-node vault set ${name} --location FOLDER`,
     ),
-    'for each vault in a bucket, replace the access key at its store, and enter the new one: dps-node vault set NAME --login',
+    'for each vault in a bucket, replace the access key with the storage provider, and enter the new one: dps-node vault set NAME --login',
     authorities.former.length > 0 &&
-      'on each device, remove the former certificate authority and trust the new one; change DPS_CA',
+      'on each device, remove the old certificate authority and trust the new one; then update DPS_CA',
     hasRevoked('user') &&
-      'remove the users above whom you do not know, and give the others a new password: dps-node user set NAME --new-password',
-    'ask everybody else to change their password',
+      'remove any users listed above that you do not recognize, and give the others a new password: dps-node user set NAME --new-password',
+    'ask all other users to change their passwords',
     hasRevoked('s3-key') && 'give each S3 client a new key: dps-node s3 key create',
-    'remove other tokens that were stored on the machine: dps-node token ls',
-    removal.hasHistoryKey && 'write down the new key of the history: dps-node history key show',
-    'change the secrets that other nodes share with its settings: s3.secret_key, api.shared_key, api.key, openid.client_secret, and those of alerts',
-    `check that you know all members (${members.map(nameOf).join(', ')}) and all admins (${admins.join(', ') || 'none'})`,
+    'revoke any other tokens that were stored on the machine: dps-node token ls',
+    removal.hasHistoryKey && 'write down the new history key: dps-node history key show',
+    'change any secrets that other nodes have in common with the lost machine: s3.secret_key, api.shared_key, api.key, openid.client_secret, and the alert settings',
+    `check that you recognize all members (${members.map(nameOf).join(', ')}) and all admins (${admins.join(', ') || 'none'})`,
     hasRevoked('public-bucket') &&
-      'the buckets above are private now; set the policies and ACLs that you want again',
+      'the buckets listed above are now private; restore the policies and ACLs that you still want',
     buckets.length > 0 &&
       `check the buckets that are still public (${buckets.join(', ')}): dps-node s3 public ls`,
-    'look for changes by the thief: dps-node audit',
+    'check for changes made by the thief: dps-node audit',
   ].filter((step) => step !== false)
   if (context.json) {
     const { peerId, wasLost } = removal
@@ -211,11 +211,11 @@ function reportLockOut(
   }
   context.line(
     removal.wasLost
-      ? 'it was locked out before, so nothing has changed'
-      : 'it can never join again, all browsers are logged out, and the cluster has new keys',
+      ? 'the node was already locked out, so nothing has changed'
+      : 'the node can never rejoin, all browsers are logged out, and the cluster has new keys',
   )
   printAuthorities(context, authorities)
-  context.line('\nA thief can still read, unless its disk is encrypted:')
+  context.line('\nUnless its disk is encrypted, a thief can still read:')
   for (const what of READABLE) context.line(`  - ${what}`)
   context.line('\nWhat to do now:')
   for (const [at, step] of steps.entries())

@@ -44,12 +44,12 @@ export const retentionShow: CliCommand = async (context) => {
     const ms = retention[field]
     row(label, ms === 0 ? 'not kept' : `kept for ${formatDuration(ms)}`)
   }
-  row('Lock', lockMs === 0 ? 'none' : `nobody can delete them for ${formatDuration(lockMs)}`)
+  row('Lock', lockMs === 0 ? 'none' : `states cannot be deleted for ${formatDuration(lockMs)}`)
   row('Contents', contentsLine(contents))
   for (const path of unkept) {
     row(
       'Not protected',
-      `${shown(path)}: the states lose its files when they are replaced or removed`,
+      `${shown(path)}: replaced or removed files cannot be restored from sealed states`,
     )
   }
   if (contents.incompleteStates > 0) context.note('list these files with: dps-node history verify')
@@ -72,7 +72,7 @@ export function contentsLine(contents: CheckSealedContentsResponse): string {
   const { states, unreadStates, incompleteStates, purged, deleted, lost } = contents
   const unread =
     unreadStates === 0 ? '' : `; this node doesn't have ${count(unreadStates, 'kept state')} yet`
-  if (states === 0) return unreadStates === 0 ? 'no state is sealed yet' : `unknown${unread}`
+  if (states === 0) return unreadStates === 0 ? 'no state has been sealed yet' : `unknown${unread}`
   if (incompleteStates === 0)
     return `the cluster has all files of ${count(states, 'kept state')}${unread}`
   const causes = Object.entries({ lost, deleted, purged })
@@ -110,7 +110,7 @@ export const retentionSet: CliCommand = async (context, _, options) => {
   const losses = isShorter ? await snapshotLosses(context) : []
   if (endingStates > 0) {
     losses.unshift(
-      `${count(endingStates, 'sealed state')} will be deleted now, with the files that only these have`,
+      `${count(endingStates, 'sealed state')} will be deleted now, along with any files that exist only there`,
     )
   }
   if (losses.length > 0) {
@@ -196,11 +196,11 @@ export const purge: CliCommand = async (context, [given], options) => {
   const what = count(itemCount + plan.dropped.length, 'item')
   if (options.force !== true) {
     const sealed =
-      sealedCount === 0 ? '' : `; sealed states of the history contain ${grouped(sealedCount)}`
+      sealedCount === 0 ? '' : `, including ${grouped(sealedCount)} in sealed states of the history`
     await confirmLoss(context, {
-      warning: `this destroys ${what} for good${sealed}`,
+      warning: `this permanently destroys ${what}${sealed}`,
       force: false,
-      hint: `to destroy what is listed: dps-node purge ${shellWord(text)} --force`,
+      hint: `to destroy the listed items: dps-node purge ${shellWord(text)} --force`,
     })
   }
   context.progress.waiting('purging')
@@ -211,21 +211,21 @@ export const purge: CliCommand = async (context, [given], options) => {
   }
   const isShared = plan.others.length > 0
   context.line(
-    `purged ${what}${isShared ? ', but not the bytes that other files have' : ' for good'}`,
+    `purged ${what}${isShared ? ', except for data shared with other files' : ' permanently'}`,
   )
-  const bytes = isShared ? 'the bytes that no other file has' : 'the bytes'
+  const bytes = isShared ? 'the data that no other file uses' : 'the data'
   context.note(
-    `the nodes delete ${bytes} now; pinned, published and downloaded copies stay, and unfinished uploads by S3, tus and Nextcloud`,
+    `the nodes are now deleting ${bytes}; pinned, published and downloaded copies remain, as do unfinished S3, tus and Nextcloud uploads`,
   )
   const { vaults } = await client.vaults.listVaults({}, { signal: context.signal })
   for (const { summary, isReadOnly, lockMs, lockedUntilMs } of vaults) {
     const untilMs = Math.max(lockedUntilMs, lockMs > 0 ? Date.now() + lockMs : 0)
     const when =
       untilMs > Date.now()
-        ? `until its Object Lock ends, about ${localTime(untilMs)}`
-        : 'until its next prune, which begins now'
+        ? `until its Object Lock expires, around ${localTime(untilMs)}`
+        : 'until its next prune, which starts now'
     context.note(
-      `the vault ${summary!.name} keeps them ${isReadOnly ? 'while this cluster only reads it' : when}`,
+      `the vault ${summary!.name} keeps the data ${isReadOnly ? 'as long as it is read-only for this cluster' : when}`,
     )
   }
 }
@@ -259,17 +259,15 @@ function showPlan(
   )
   if (itemCount > items.length) context.line(`  and ${grouped(itemCount - items.length)} more`)
   if (others.length === 0) return
-  context.line('these have the same bytes, and stay:')
+  context.line('these share the same data and will be kept:')
   context.table(
     others.map(({ path, kind }) => [`  ${shown(path)}`, KINDS[kind] ?? kind]),
     0,
   )
   context.note(
-    'note: while these bytes stay, sealed states can still show and restore the purged files that had them',
+    'note: as long as this data exists, the purged files that contained it can still be viewed and restored from sealed states',
   )
-  context.note(
-    `to destroy a content wherever it is, name its CID: dps-node purge ${others[0]!.cid}`,
-  )
+  context.note(`to destroy the data everywhere, purge it by CID: dps-node purge ${others[0]!.cid}`)
 }
 
 function durationOf(name: string, text: string): number {

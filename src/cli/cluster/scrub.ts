@@ -29,7 +29,8 @@ export const scrubRun: CliCommand = async (context) => {
   const events = client.durability.runScrub({ progressHz }, { signal })
   const left = await reportVerify(context, events)
   if (left === 0) return 0
-  if (!context.json) context.note('the node tries again to repair the others; see: dps-node status')
+  if (!context.json)
+    context.note('the node will keep trying to repair the remaining chunks; see: dps-node status')
   return EXIT_PARTLY
 }
 
@@ -46,11 +47,14 @@ function showStatus(context: CommandContext, status: ScrubStatus): void {
     context.value({ state, periodMs, started: time(startedMs), done, checked, damaged, lastEnded })
     return
   }
-  const each = periodMs === 0 ? 'only by: dps-node scrub run' : `every ${formatDuration(periodMs)}`
+  const each =
+    periodMs === 0
+      ? 'manual only; start it with: dps-node scrub run'
+      : `every ${formatDuration(periodMs)}`
   const row = (label: string, text: string) => context.line(`${label.padEnd(12)}${text}`)
   row(
     'Check',
-    context.hint(state === 'paused' ? 'paused; continue with: dps-node scrub resume' : each),
+    context.hint(state === 'paused' ? 'paused; resume it with: dps-node scrub resume' : each),
   )
   const found = damaged === 0 ? 'none damaged' : `${damaged} damaged`
   row('Progress', `${Math.floor(done * 100)} %, ${count(checked, 'chunk')} read, ${found}`)

@@ -21,7 +21,10 @@ export const nodeWhatIf: CliCommand = async (context, [given], options) => {
     return showRoom(context, nodes[0], options.add as number)
   }
   if (nodes.length === 0 && zone === '' && disk === '') {
-    throw usageError('name what fails', 'for example: dps-node node what-if nas')
+    throw usageError(
+      'specify a node, zone or disk that fails',
+      'for example: dps-node node what-if nas',
+    )
   }
   const { client } = await context.running()
   const request = { nodes, zone, disk }
@@ -66,7 +69,7 @@ export const nodeWhatIf: CliCommand = async (context, [given], options) => {
     failuresToleratedAfterRepair > failuresTolerated
       ? `, ${failuresToleratedAfterRepair} after the repair`
       : ''
-  row('May fail', `${Math.max(0, failuresTolerated)} more${later}`)
+  row('Can lose', `${Math.max(0, failuresTolerated)} more${later}`)
   const { nodes: all } = await client.durability.listNodes({}, { signal: context.signal })
   const names = receivers.map((id) => all.find(({ peerId }) => peerId === id)?.name || id)
   row(
@@ -75,7 +78,10 @@ export const nodeWhatIf: CliCommand = async (context, [given], options) => {
       ? 'nothing'
       : `${humanBytes(copyBytes)} to ${names.map(shown).join(', ')}, done in about ${humanTime(seconds * 1000)}`,
   )
-  row('Room', `${humanBytes(usableBytesThen)} for files, now ${humanBytes(usableBytes)}`)
+  row(
+    'Free space',
+    `${humanBytes(usableBytesThen)} for files (currently ${humanBytes(usableBytes)})`,
+  )
 }
 
 /**
@@ -104,7 +110,7 @@ async function showRoom(
   context.line(
     isUseful
       ? `With ${what}, the cluster could store ${humanBytes(usableBytes)} more`
-      : `With ${what}, the cluster could store no more: each file has copies on several nodes, so others need space too`,
+      : `With ${what}, the cluster would gain no capacity: each file is stored on several nodes, so the other nodes need more space too`,
   )
 }
 
@@ -116,6 +122,6 @@ export const nodeDrill: CliCommand = async (context, [given], options) => {
   const { peerId, untilMs } = await client.monitor.runDrill(request, { signal: context.signal })
   const until = new Date(untilMs).toISOString()
   if (context.json) context.value({ event: 'drill', peerId, until })
-  else context.line(`${shown(node)} acts as if it had failed, until ${until}`)
-  context.note('watch the others: dps-node status')
+  else context.line(`${shown(node)} is simulating a failure until ${until}`)
+  context.note('watch how the other nodes respond: dps-node status')
 }

@@ -43,6 +43,7 @@ const CHECK_TIMEOUT_MS = 11 * 60_000
 function resultOf({ error, checked, missing, repaired, asked, failed }: NodeCheck): string[] {
   if (error !== '') return [`not checked: ${shown(error)}`]
   const found = missing === 0 ? 'nothing missing' : `${missing} missing, ${repaired} repaired`
-  const proofs = failed === 0 ? `${asked} random parts proven` : 'failed to prove some files'
+  const proofs =
+    failed === 0 ? `${asked} random samples verified` : 'some files failed the spot check'
   return [`${count(checked, 'chunk')}, ${found}`, asked === 0 ? '' : proofs]
 }

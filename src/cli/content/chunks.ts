@@ -33,7 +33,7 @@ export async function listChunks(
         context.value({ index, cid, offset, sizeBytes, holders })
         continue
       }
-      const where = holders.map(nameOf).join(', ') || 'no node that is online'
+      const where = holders.map(nameOf).join(', ') || 'no online node'
       context.line(
         `${`${index}`.padStart(5)}  ${cid}  ${humanBytes(sizeBytes).padStart(9)}  ${where}`,
       )

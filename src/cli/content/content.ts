@@ -295,7 +295,7 @@ export const gc: CliCommand = async (context, _args, options) => {
         context.value({ event: 'summary', chunks, bytes, reclaimedBytes, dryRun, leased: kept })
       } else {
         const what = `${count(chunks, 'chunk')}, ${humanBytes(bytes)}`
-        const back = dryRun ? '' : ` (${humanBytes(reclaimedBytes)} back on the disk)`
+        const back = dryRun ? '' : ` (${humanBytes(reclaimedBytes)} of disk space reclaimed)`
         context.line(`${dryRun ? 'would free' : 'freed'} ${what}${back}`)
         noteLeased(context, leased)
       }
@@ -312,14 +312,14 @@ async function confirmFormer(context: CommandContext): Promise<void> {
     if (event.case === 'summary') contents = event.value.formerContents
   if (contents === 0) return
   await confirmLoss(context, {
-    warning: `this deletes for good ${formerText(contents)}. They may be the last copies`,
+    warning: `this permanently deletes ${formerText(contents)}. They may be the last copies`,
     force: false,
-    hint: 'if no cluster still waits for them, delete them: --force',
+    hint: 'if no cluster needs them anymore, delete them: --force',
   })
 }
 
 function formerText(contents: number): string {
-  return `${count(contents, 'file or part of a file', 'files or parts of files')} that former clusters placed here`
+  return `${count(contents, 'file or part of a file', 'files or parts of files')} stored here by previous clusters`
 }
 
 function leasedJson({ purpose, subject, chunks, bytes, untilMs, isRunning }: LeasedSpace) {
@@ -352,7 +352,7 @@ export const verify: CliCommand = async (context, [given], options) => {
   const repair = options.repair === true
   const acceptsLoss = options.force === true
   if (acceptsLoss && (!repair || options.quick === true))
-    throw usageError('--force needs --repair, and does not work with --quick')
+    throw usageError('--force requires --repair and cannot be used with --quick')
   if (options.quick === true) {
     if (given !== undefined) throw usageError('--quick checks the whole cluster, not a single CID')
     return (await import('./check-copies.js')).checkCopies(context)
@@ -408,7 +408,7 @@ export async function reportVerify(
 function repairHint({ repair, offline }: { repair: boolean; offline: boolean }): string {
   if (!repair) return 'fetch damaged chunks from other peers with: dps-node verify --repair'
   if (!offline)
-    return 'run it again when a peer that has the missing chunks is connected, or put these files again from a copy'
+    return 'try again when a peer that has the missing chunks is connected, or upload these files again from another copy'
   return 'only a running node can fetch from other peers; start one with: dps-node'
 }
 

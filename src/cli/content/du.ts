@@ -36,7 +36,7 @@ export const du: CliCommand = async (context, [given = '/'], options) => {
     target === undefined
       ? pathEntries(client, path, { stale, signal })
       : contentEntries(client, { cid: target.ref, timeoutMs: settings.get.timeoutMs }, signal)
-  context.progress.waiting(`adding up ${path}`)
+  context.progress.waiting(`calculating the size of ${path}`)
   for await (const { name, isFolder, sizeBytes, ...entry } of entries) {
     total += sizeBytes
     if (isFolder) print(entry.path ?? `${path.replace(/\/$/, '')}/${name}`, sizeBytes)
@@ -115,7 +115,7 @@ export function pastLine({ removed, replaced, ...past }: StatusResponse_Past): s
   const kept = `kept for ${formatDuration(past.windowMs)}`
   if (past.isPartial) {
     const total = `up to ${humanBytes(past.totalBytes)} in about ${grouped(past.totalEntries)} entries`
-    const only = `; up to ${humanBytes(past.historyOnlyBytes)} of it stays only for the history`
+    const only = `; up to ${humanBytes(past.historyOnlyBytes)} of it is kept only for the history`
     return `${total}, ${kept}${past.historyOnlyBytes === 0 ? '' : only}`
   }
   const numbers = `${grouped(removed)} removed, ${grouped(replaced)} replaced`

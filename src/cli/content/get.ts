@@ -48,7 +48,7 @@ const JSON_PROGRESS_HZ = 4
 export const get: CliCommand = async (context, [given], options) => {
   const force = options.force === true
   const output = options.output as string | undefined
-  if (output === '') throw usageError('the output has an empty name')
+  if (output === '') throw usageError('the output path is empty')
   const ofIpfs = await ipfsTarget(String(given), options)
   if (ofIpfs !== undefined) {
     return (await import('./ipfs.js')).getFromIpfs(context, ofIpfs, options)
@@ -70,7 +70,8 @@ export const get: CliCommand = async (context, [given], options) => {
     await requireParentFolder(wanted)
   }
   if (source.kind === 'directory') {
-    if (output === '-') throw usageError(`${source.path} is a folder`, 'give a folder: -o OUT')
+    if (output === '-')
+      throw usageError(`${source.path} is a folder`, 'specify an output folder: -o OUT')
     return getFolder(context, node, source, { wanted, force })
   }
   if (source.limited !== undefined) {
@@ -108,7 +109,8 @@ export const get: CliCommand = async (context, [given], options) => {
   const from = byCid(context, node)
   if (output === '-') {
     const { cid, kind } = await fetch(signal)
-    if (kind === 'directory') throw usageError(`${cid} is a folder`, 'give a folder: -o OUT')
+    if (kind === 'directory')
+      throw usageError(`${cid} is a folder`, 'specify an output folder: -o OUT')
     await toStdout(context, from.download(cid, downloadOptions(context)))
     return 0
   }
@@ -156,7 +158,7 @@ export const get: CliCommand = async (context, [given], options) => {
     const { resumedBytes, peers } = await fetched
     return reportSaved(context, written, { cid, path, resumedBytes, peers, kind })
   } finally {
-    fetching.abort(new DpsError('ABORTED', 'the writing has ended'))
+    fetching.abort(new DpsError('ABORTED', 'the output is no longer being written'))
     fetching.dispose()
     await ended
   }

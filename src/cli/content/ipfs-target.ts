@@ -26,7 +26,7 @@ export function parseIpfsTarget(given: string, { from }: Options): IpfsTarget | 
   const isIpfs = cid?.code === CODEC_DAG_PB || (cid?.code === CODEC_RAW && from !== undefined)
   if (cid !== undefined && isIpfs) return { cid, names: names.filter((name) => name !== '') }
   if (from === undefined) return undefined
-  throw usageError(`${shown(given)} is not the CID of an IPFS file, which --from needs`)
+  throw usageError(`--from requires the CID of an IPFS file, but got ${shown(given)}`)
 }
 
 function parse(text: string): CID | undefined {

@@ -44,7 +44,8 @@ export async function getFromIpfs(
   }
   const downloader = downloaderOf(reader)
   if (output === '-') {
-    if (kind === 'directory') throw usageError(`${cid} is a folder`, 'give a folder: -o OUT')
+    if (kind === 'directory')
+      throw usageError(`${cid} is a folder`, 'specify an output folder: -o OUT')
     await toStdout(context, downloader.download(`${found.cid}`))
     return 0
   }
@@ -97,9 +98,13 @@ async function readerOf(context: CommandContext, cid: CID, options: Options): Pr
   }
   const gateways = from === undefined ? ipfsGateways : [gatewayOf(from)]
   if (gateways.length === 0) {
-    throw new DpsError('FAILED_PRECONDITION', `${cid} is a file of IPFS, and no gateway is set`, {
-      hint: 'name the gateway of an IPFS program: dps-node config set get.ipfs_gateways http://127.0.0.1:8080',
-    })
+    throw new DpsError(
+      'FAILED_PRECONDITION',
+      `${cid} is an IPFS file, but no IPFS gateway is configured`,
+      {
+        hint: 'configure a gateway, for example: dps-node config set get.ipfs_gateways http://127.0.0.1:8080',
+      },
+    )
   }
   return new IpfsReader(new GatewayBlocks(gateways, { timeoutMs }), { signal })
 }
@@ -117,7 +122,7 @@ function gatewayOf(from: string): string {
   }
   throw usageError(
     `--from ${shown(from)} is not the address of an IPFS gateway or node`,
-    'give one like: --from http://127.0.0.1:8080',
+    'for example: --from http://127.0.0.1:8080',
   )
 }
 

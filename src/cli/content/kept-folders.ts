@@ -21,12 +21,12 @@ export async function keepFolder(
   for (const name of ['policy', 'ttl', 'name'] as const) {
     if (options[name] === undefined) continue
     throw usageError(
-      `--${name} is only for content with a CID, not for ${shown(path)}`,
+      `--${name} applies only to CIDs, not to the path ${shown(path)}`,
       `for more copies on other nodes: dps-node policy apply ${shellWord(path)} 3-copies`,
     )
   }
   const { client } = await context.node()
-  context.progress.start(`keeping ${shown(path)}`)
+  context.progress.start(`pinning ${shown(path)}`)
   let folder: KeptFolder | undefined
   for await (folder of client.content.keepFolder({ path }, { signal: context.signal })) {
     const { files, missingFiles } = folder
@@ -41,7 +41,7 @@ export async function keepFolder(
   context.line(`pinned ${shown(path)}: ${count(folder.files, 'file')} on this node`)
   if (folder.missingFiles === 0) return
   const missing = count(folder.missingFiles, 'file')
-  context.note(`warning: ${missing} can't be fetched now; the node tries again by itself`)
+  context.note(`warning: ${missing} can't be fetched right now; the node will retry automatically`)
 }
 
 /** Unpins a folder, so that this node no longer has to keep a complete copy of it. */

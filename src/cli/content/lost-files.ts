@@ -30,19 +30,19 @@ export const repairList: CliCommand = async (context, [path = '/']) => {
   showFiles(context, files)
   const isWhole = unlisted === 0 && !files.some(isUnreadable)
   if (context.json) return isWhole ? 0 : EXIT_PARTLY
-  if (files.length === 0 && isWhole) context.line('no file is lost or at risk')
+  if (files.length === 0 && isWhole) context.line('no files are lost or at risk')
   const waiting = files.filter(({ state }) => state === 'unavailable')
   if (waiting.some(({ away }) => away.length > 0))
-    context.note('hint: start the nodes that are named; see: dps-node node ls')
+    context.note('hint: start the nodes listed above; see: dps-node node ls')
   if (files.some(({ vault }) => vault !== ''))
     context.note('hint: see what is wrong with the vault: dps-node vault status')
   if (waiting.some(({ away, vault }) => away.length === 0 && vault === ''))
     context.note(
-      'hint: a disk is damaged or away, or the rebuild has not restored all files yet; see what to do: dps-node status',
+      'hint: a disk is damaged or not mounted, or the rebuild has not restored all files yet; see what to do: dps-node status',
     )
   if (files.some(({ state }) => state === 'lost')) {
     context.note(
-      `hint: put lost files again, let a former member join again, or give them up: dps-node repair give-up ${shellWord(String(path))}`,
+      `hint: upload the lost files again, let a former member rejoin, or give up on them: dps-node repair give-up ${shellWord(String(path))}`,
     )
   }
   return isWhole ? 0 : EXIT_PARTLY
@@ -60,13 +60,13 @@ export const repairGiveUp: CliCommand = async (context, [path = '/'], options) =
   const pins = found.files.filter((file) => file.path === '')
   if (found.waiting > 0) {
     context.note(
-      `not given up: ${count(found.waiting, 'file')} whose node, disk or vault may return; see: dps-node repair ls`,
+      `skipped ${count(found.waiting, 'file')} whose node, disk or vault may come back online; see: dps-node repair ls`,
     )
   }
-  for (const { cid } of pins) context.note(`hint: give up the pin with: dps-node pin rm ${cid}`)
+  for (const { cid } of pins) context.note(`hint: remove the pin with: dps-node pin rm ${cid}`)
   let left = pins.length + found.unlisted + found.waiting
   if (files.length === 0) {
-    if (!context.json && left === 0) context.line('all files can be read: nothing is given up')
+    if (!context.json && left === 0) context.line('all files are readable, so nothing was removed')
     return left === 0 ? 0 : EXIT_PARTLY
   }
   if (options.force !== true) {
@@ -75,7 +75,7 @@ export const repairGiveUp: CliCommand = async (context, [path = '/'], options) =
     const again = await findUnreadable(context, String(path), isChosen)
     const still = new Set(again.files.map((file) => file.path))
     for (const { path } of files) {
-      if (!still.has(path)) context.noteAsIs(`${shown(path)} stays: it can be read again`)
+      if (!still.has(path)) context.noteAsIs(`${shown(path)} was kept because it is readable again`)
     }
     files = files.filter((file) => still.has(file.path))
   }
@@ -93,7 +93,7 @@ export const repairGiveUp: CliCommand = async (context, [path = '/'], options) =
       const { code, message } = toDpsError(error)
       if (context.signal.aborted || code === 'UNAVAILABLE' || code === 'PERMISSION_DENIED')
         throw error
-      context.noteAsIs(`${shown(path)} stays: ${shown(message)}`)
+      context.noteAsIs(`${shown(path)} was not removed: ${shown(message)}`)
       left++
     }
   }
@@ -153,12 +153,12 @@ async function confirm(context: CommandContext, files: EndangeredFile[]): Promis
   const waiting = files.filter(({ state }) => state === 'unavailable').length
   if (waiting > 0)
     context.note(
-      `note: ${waiting} of them may not be lost: their nodes or disks are away, or need a repair, or have not restored them yet`,
+      `note: ${waiting} of them may not be lost: their nodes or disks are offline, need repair, or have not restored them yet`,
     )
   await confirmLoss(context, {
-    warning: `this removes ${what}, as rm does`,
+    warning: `this removes ${what}, in the same way as rm`,
     force: false,
-    hint: 'to do it: --force',
+    hint: 'to proceed: --force',
   })
 }
 
@@ -172,7 +172,9 @@ export async function reportUnreadable(context: CommandContext): Promise<boolean
     .repairStatus({}, { signal: context.signal })
     .catch((error) => {
       if (toDpsError(error).code !== 'UNAVAILABLE') throw error
-      context.note('note: this node does not know yet whether the files of its cluster can be read')
+      context.note(
+        "note: this node does not yet know whether all of the cluster's files are readable",
+      )
       return undefined
     })
   if (health === undefined || health.failuresTolerated >= 0) return hasColdFaults
@@ -197,7 +199,7 @@ async function reportColdFiles(context: CommandContext): Promise<boolean> {
   const vaults = listed.vaults.map(({ summary }) => summary!)
   for (const vault of vaults.filter(({ coldBytes }) => coldBytes > 0)) {
     context.note(
-      `note: the vault ${vault.name} was not read: ${coldText(vault)}; check it with: dps-node vault check ${vault.name}`,
+      `note: the vault ${vault.name} was not checked: ${coldText(vault)}; check it with: dps-node vault check ${vault.name}`,
     )
   }
   return vaults.some((vault) => vault.lostColdFiles + vault.unavailableColdFiles > 0)
@@ -245,7 +247,7 @@ function showFiles(context: CommandContext, files: readonly EndangeredFile[]): v
     path === '' ? `pin ${cid}` : shown(path),
     awayNames.length === 0
       ? vault && `cold, in the vault ${vault}`
-      : `waits for ${shown(awayNames.join(', '))}`,
+      : `waiting for ${shown(awayNames.join(', '))}`,
   ])
   context.table(rows, 2)
 }

@@ -104,7 +104,7 @@ export class PublishReport {
       const { style, verb } = this.#init
       const elapsedMs = performance.now() - this.#startedAtMs
       if (style === 'full') context.sumUp(`${verb} ${transferred({ ...this.#sum, elapsedMs })}`)
-      if (failed > 0) context.note(`${entries(failed)} left out`)
+      if (failed > 0) context.note(`${entries(failed)} could not be ${verb}`)
     }
     return this.#partly || failed > 0 || this.#copiesMissing ? EXIT_PARTLY : 0
   }
@@ -117,7 +117,7 @@ export class PublishReport {
       ...(ignored > 0 ? [`${grouped(ignored)} listed in .dpsignore`] : []),
       ...(hidden > 0 ? [`${grouped(hidden)} hidden`] : []),
     ]
-    context.note(`left out ${entries(ignored + hidden)} (${reasons.join(', ')}):`)
+    context.note(`excluded ${entries(ignored + hidden)} (${reasons.join(', ')}):`)
     const listed = paths.slice(0, EXCLUDED_SHOWN_MAX)
     for (const path of listed) context.noteAsIs(`  ${shown(path)}`)
     const more = ignored + hidden - listed.length
@@ -132,7 +132,9 @@ export class PublishReport {
       context.noteAsIs(error === '' ? `copied to ${place}` : `no copy on ${place}: ${error}`)
     }
     if (this.#copies.some(({ code }) => code === 'PERMISSION_DENIED')) {
-      context.note('hint: a peer takes copies from the peer ids in its setting exchange.allow')
+      context.note(
+        'hint: a peer accepts copies only from the peer ids in its exchange.allow setting',
+      )
     }
     if (!this.#copiesMissing) return
     const made = this.#copies.filter(({ error }) => error === '').length

@@ -33,7 +33,7 @@ export const publish: CliCommand = async (context, [given], options) => {
   if (settings.chunker === 'fastcdc' && settings.chunkSizeBytes !== 0) {
     throw usageError(
       '--chunk-size can only be used with the fixed chunker',
-      'fastcdc chooses its own sizes: leave one of the two out',
+      'fastcdc chooses its own sizes: omit one of the two options',
     )
   }
   const sources: PathSource[] = []
@@ -61,7 +61,9 @@ export const publish: CliCommand = async (context, [given], options) => {
   const policy = options.policy as string | undefined
   if (policy !== undefined) {
     if (!settings.pin || settings.ttlMs > 0) {
-      throw usageError('--policy keeps content without an end: leave out --ttl and --no-pin')
+      throw usageError(
+        "--policy keeps files indefinitely, so it can't be used with --ttl or --no-pin",
+      )
     }
     // Check that the policy exists before storing anything.
     await connection.client.durability.showPolicy({ name: policy }, { signal: context.signal })
@@ -135,7 +137,7 @@ function refuseWhatNeedsNode({ sources }: CommandContext, paths: string[], optio
   const [what] = Object.entries(given).find(([, isGiven]) => isGiven) ?? []
   if (what === undefined) return
   throw usageError(
-    `${what} needs a node, because a temporary peer only serves files from where they are`,
+    `${what} requires a node, because a temporary peer only serves existing files and stores nothing`,
     'start one with: dps-node',
   )
 }
@@ -149,7 +151,7 @@ async function printTickets(
 ): Promise<void> {
   if (offline)
     return context.sumUp(
-      'note: others can fetch it only while your node runs; start it with: dps-node',
+      'note: others can fetch it only while your node is running; start it with: dps-node',
     )
   if (!context.isRemote && context.settings.node.mode === 'cluster_only') return
   // Publishing has succeeded, so ignore the error if the caller isn't allowed to query the node's
@@ -173,7 +175,7 @@ async function offerToIpfs(
   }
   if (hasGateway) return
   context.note(
-    'note: others can fetch it only if this node answers them; turn it on, then restart the node: dps-node config set ipfs.bitswap true',
+    'note: IPFS peers can fetch it only if this node serves IPFS; enable this setting, then restart the node: dps-node config set ipfs.bitswap true',
   )
 }
 

@@ -45,11 +45,15 @@ async function refuseToWriteInto(directories: readonly string[], out: string): P
   const target = await realpath(out).catch(async () => join(await realpath(join(out, '..')), 'new'))
   for (const directory of directories) {
     const from = await realpath(directory).catch(() => {
-      throw new DpsError('NOT_FOUND', `there is no folder ${directory}`, { exitCode: 1 })
+      throw new DpsError('NOT_FOUND', `the folder ${directory} does not exist`, { exitCode: 1 })
     })
     if (pathBelow(from, target) === undefined) continue
-    throw new DpsError('INVALID_ARGUMENT', `${out} is inside ${directory}, which is only read`, {
-      hint: 'write to another disk with: --to OUT',
-    })
+    throw new DpsError(
+      'INVALID_ARGUMENT',
+      `${out} is inside ${directory}, which salvage must not modify`,
+      {
+        hint: 'write to another disk with: --to OUT',
+      },
+    )
   }
 }

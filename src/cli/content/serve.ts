@@ -50,7 +50,7 @@ export async function serve(context: CommandContext, init: ServeInit): Promise<n
   await report.printTickets({ peerId: peer.host.peerId, addrs: peer.host.addrs() }, init.name, true)
   const code = report.finish()
   context.noteAsIs(
-    'note: this is a temporary peer. It keeps nothing, and serves your files from where they are until you press Ctrl-C',
+    'note: this is a temporary peer. It stores nothing, and serves your files from their current location until you press Ctrl-C',
   )
   const redrawing = setInterval(() => fetchers.draw(), REDRAW_MS)
   if (!signal.aborted) await once(signal, 'abort')
@@ -96,7 +96,7 @@ class Fetchers {
   draw(): void {
     const connected = count(this.#active.size, 'fetcher')
     const sent = `${connected} connected, ${humanBytes(this.#sentBytes)} sent`
-    this.#context.progress.waiting(this.#peers === 0 ? 'waiting for somebody to fetch it' : sent)
+    this.#context.progress.waiting(this.#peers === 0 ? 'waiting for someone to fetch it' : sent)
   }
 
   finish(): void {
@@ -123,7 +123,7 @@ class Fetchers {
     if (!this.#active.delete(peerId)) return
     this.#report(
       { event: 'left', peerId, sentBytes },
-      `${label} has left; it got ${humanBytes(sentBytes!)} from this machine`,
+      `${label} disconnected after receiving ${humanBytes(sentBytes!)} from this machine`,
     )
   }
 

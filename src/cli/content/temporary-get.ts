@@ -61,7 +61,9 @@ export async function getAsTemporaryPeer(
   const summary = { cid, path, resumedBytes: from.resumedBytes, peers: reader.peers(), kind }
   const code = reportSaved(context, written, summary)
   if (peer.isNeeded) {
-    context.progress.waiting('sending the last chunks to other fetchers; Ctrl-C ends this safely')
+    context.progress.waiting(
+      'sending the last chunks to other fetchers; it is safe to press Ctrl-C',
+    )
     await peer.whenUnneeded({
       signal: AbortSignal.any([context.signal, AbortSignal.timeout(LINGER_MS)]),
     })
@@ -98,7 +100,9 @@ async function find(context: CommandContext, { cid, names, publisher }: Target) 
     signal,
   })
   const notice = setTimeout(() => {
-    const what = publisher ? "the publisher doesn't answer" : 'no peer with this CID was found yet'
+    const what = publisher
+      ? 'the publisher is not responding'
+      : 'no peer with this CID has been found yet'
     const isFound =
       reader.peers().length > 0 || (publisher && peer.host.isConnected(publisher.peerId))
     if (!isFound) context.noteAsIs(`note: ${what}; still searching`)
@@ -120,12 +124,13 @@ function searchError({ host }: TemporaryPeer, publisher: Target['publisher'], ca
   const { code, message } = toDpsError(cause)
   if (code !== 'NOT_FOUND' && code !== 'UNAVAILABLE') return cause
   if (publisher === undefined) {
-    const hint = 'use the ticket that publish printed, or name a peer with: --bootstrap MULTIADDR'
+    const hint =
+      'use the ticket that publish printed, or specify a peer with: --bootstrap MULTIADDR'
     return new DpsError(code, `${message}. Tried: ${host.describeSearch()}`, { cause, hint })
   }
   const what = host.isConnected(publisher.peerId)
     ? 'the publisher no longer offers it'
-    : `the publisher doesn't answer at ${publisher.addrs.join(', ') || 'any address'}`
+    : `the publisher is not responding at ${publisher.addrs.join(', ') || 'any address'}`
   return new DpsError(
     code,
     `${what}, and no other peer has it. Also tried: ${host.describeSearch()}`,

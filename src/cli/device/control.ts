@@ -32,9 +32,9 @@ export async function askDevice(
     return JSON.parse(Buffer.concat(pieces).toString())
   } catch (cause) {
     options.signal?.throwIfAborted()
-    throw new DpsError('UNAVAILABLE', 'the running device does not answer', {
+    throw new DpsError('UNAVAILABLE', 'the device process is not responding', {
       cause,
-      hint: `end it with: kill -9 ${pid}`,
+      hint: `stop it with: kill -9 ${pid}`,
     })
   }
 }

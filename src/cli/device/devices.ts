@@ -32,7 +32,9 @@ export const deviceInvite: CliCommand = async (context, _, options) => {
   else {
     context.line(code)
     const until = localTime(device!.expiresAtMs)
-    context.noteAsIs(`lets one device ${rightsOf(device!)}; use it by ${until}, and keep it secret`)
+    context.noteAsIs(
+      `this code lets one device ${rightsOf(device!)}; use it by ${until}, and keep it secret`,
+    )
     noteNewMachine(context, 'run', 'device join CODE')
   }
   if (isLocalOnly) {
@@ -68,12 +70,12 @@ export const deviceRemove: CliCommand = async (context, [argument]) => {
   const found = byId.length > 0 ? byId : devices.filter(({ name }) => name !== '' && name === given)
   const hint = 'list them with: dps-node device ls'
   if (found.length === 0) {
-    throw new DpsError('NOT_FOUND', `there is no device '${shown(given)}'`, { hint })
+    throw new DpsError('NOT_FOUND', `there is no device named '${shown(given)}'`, { hint })
   }
   if (found.length > 1) {
     const ids = found.map(({ id }) => id).join(', ')
-    throw new DpsError('INVALID_ARGUMENT', `several devices have the name ${given}: ${ids}`, {
-      hint: `name one by its id; ${hint}`,
+    throw new DpsError('INVALID_ARGUMENT', `several devices are named ${given}: ${ids}`, {
+      hint: `specify the device by its id; ${hint}`,
     })
   }
   const { id, name, state } = found[0]!
@@ -82,7 +84,7 @@ export const deviceRemove: CliCommand = async (context, [argument]) => {
   else if (state === 'invited') context.line(`removed the invitation ${id}`)
   else
     context.line(
-      `removed the device ${name}, with the links, tokens and devices that it has made; the files that it has stay on it`,
+      `removed the device ${name}, along with the links, tokens and devices that it created; files already on the device remain there`,
     )
 }
 
@@ -122,7 +124,7 @@ function rowsOf(device: Device): string[][] {
       id,
       user || 'owner',
       device.isOutdated ? `${state}, outdated (${shown(device.version)})` : state,
-      state === 'invited' ? `code ends ${localMinute(expiresAtMs)}` : contact,
+      state === 'invited' ? `code expires ${localMinute(expiresAtMs)}` : contact,
       `${foldersOf(device)}${readOnly ? ' (read-only)' : ''}`,
     ],
     ...pairs.map((pair) => ['', '', '', '', '', pairLine(pair)]),

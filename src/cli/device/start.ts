@@ -50,9 +50,9 @@ function announceReady(context: CommandContext, name: string): void {
     return
   }
   const next = [
-    ['sync add ~/Documents /documents', 'keep a folder in step with the drive'],
-    ['status', 'see whether it reaches the drive'],
-    ['service install', 'start it at every login, after you have stopped it here'],
+    ['sync add ~/Documents /documents', 'keep a folder in sync with the drive'],
+    ['status', 'check the connection to the drive'],
+    ['service install', 'start at every login (stop this process first)'],
   ].map(([words, what]) => [`  ${commandIn(context.commandForm, words!)}`, `# ${what}`])
   const lines = [
     `This computer is the device ${context.bold(shown(name))}`,

@@ -41,7 +41,7 @@ export async function deviceStatus(context: CommandContext): Promise<number> {
       row('Node', `${state}: ${shown(error?.message ?? '')}; ${context.hint(error?.hint ?? '')}`)
     } else {
       const through = relay === null ? '' : `, through ${shown(relay)}`
-      const quorum = hasQuorum ? '' : '; it has no quorum, so nothing can be changed'
+      const quorum = hasQuorum ? '' : '; too few machines are online, so the drive is read-only'
       row('Node', `connected to ${shown(node)}${through}${quorum}`)
     }
     await showPairs(context)

@@ -61,7 +61,7 @@ export async function writeFile(
 /** Tells the user that a partial download was kept, and how to resume it. */
 export function noteKept(context: CommandContext): void {
   context.noteAsIs(
-    'note: what has arrived stays in a hidden .dps-part beside the output; repeat the command to go on',
+    'note: the partial download is kept in a hidden .dps-part next to the output; run the command again to resume',
   )
 }
 
@@ -111,7 +111,7 @@ export function writeBytes(
 
 function wrongSize(cid: string, seen: number, sizeBytes: number): DpsError {
   const message = `${cid}: received ${count(seen, 'byte')} instead of ${sizeBytes}`
-  return new DpsError('DATA_LOSS', message, { hint: 'run it again' })
+  return new DpsError('DATA_LOSS', message, { hint: 'run the command again' })
 }
 
 // HTTP delivers data in 64 KiB pieces. Batching them is cheaper than making a system call for each.
@@ -194,8 +194,8 @@ async function verify(client: Downloader, { cid, sizeBytes, path }: DownloadInit
     }
     const rightBytes = await matchingBytes(handle, listed(), () => {})
     if (rightBytes === listedBytes && (await handle.stat()).size === sizeBytes) return
-    const message = `another program has changed the unfinished download ${path}`
-    throw new DpsError('DATA_LOSS', message, { hint: 'run it again' })
+    const message = `another program modified the partial download ${path}`
+    throw new DpsError('DATA_LOSS', message, { hint: 'run the command again' })
   } finally {
     await handle.close()
   }

@@ -50,8 +50,10 @@ export function nameOfTarget({ cid, names, ticketName }: Target): string {
 export function requireFileName(name: string): void {
   if (fileNameProblem(name) === undefined) return
   const what =
-    name === '' ? '/ has no name to be saved under' : `${shown(name)} is no file name here`
-  throw usageError(what, 'give one with: -o OUT')
+    name === ''
+      ? '/ has no name to save it under'
+      : `${shown(name)} is not a valid file name on this system`
+  throw usageError(what, 'choose a name with: -o OUT')
 }
 
 async function isFolder(path: string): Promise<boolean> {
@@ -80,17 +82,17 @@ export async function refuseOverwrite(path: string, force: boolean, kind?: strin
   const isRealFolder = stats.isDirectory()
   if (isRealFolder && kind === undefined) return
   if (isRealFolder && kind !== 'directory') {
-    const message = `${path} is a folder, the content is a file`
-    throw new DpsError('ALREADY_EXISTS', message, { hint: 'write to another name with: -o OUT' })
+    const message = `${path} is a folder, but the download is a file`
+    throw new DpsError('ALREADY_EXISTS', message, { hint: 'choose another name with: -o OUT' })
   }
   if (force) {
     if (kind !== 'directory' || isRealFolder) return
-    const message = `${path} is a file, the content is a folder`
-    throw new DpsError('ALREADY_EXISTS', message, { hint: 'write to another name with: -o OUT' })
+    const message = `${path} is a file, but the download is a folder`
+    throw new DpsError('ALREADY_EXISTS', message, { hint: 'choose another name with: -o OUT' })
   }
   if (isRealFolder && (await readdir(path)).length === 0) return
-  throw new DpsError('ALREADY_EXISTS', `${path} exists`, {
-    hint: 'write to another name with: -o OUT, or overwrite it with: --force',
+  throw new DpsError('ALREADY_EXISTS', `${path} already exists`, {
+    hint: 'choose another name with: -o OUT, or overwrite it with: --force',
   })
 }
 
@@ -103,8 +105,8 @@ export async function refuseOverwrite(path: string, force: boolean, kind?: strin
 export async function requireParentFolder(path: string): Promise<void> {
   const folder = dirname(path)
   if (await isFolder(folder)) return
-  throw new DpsError('NOT_FOUND', `there is no folder ${folder}`, {
-    hint: 'make it first, or write to another name with: -o OUT',
+  throw new DpsError('NOT_FOUND', `the folder ${folder} does not exist`, {
+    hint: 'create it first, or choose another path with: -o OUT',
     exitCode: 1,
   })
 }

@@ -9,7 +9,7 @@ import { localPath, nameOfBytes } from '../../content/index.js'
 /**
  * The reason reported for an entry whose name collides with another one on the local file system.
  */
-export const NAME_TAKEN = "this file system doesn't tell its name from that of another entry"
+export const NAME_TAKEN = "its name collides with another entry's name on this file system"
 
 /**
  * Detects collisions between twins, which are names that differ only in case or Unicode

@@ -247,13 +247,13 @@ export function reportSaved(
 ): number {
   context.progress.clear()
   for (const { path, reason } of leftOut)
-    context.noteAsIs(`note: ${shown(path)} left out: ${shown(reason)}`)
+    context.noteAsIs(`note: skipped ${shown(path)}: ${shown(reason)}`)
   const isComplete = leftOut.length === 0
   if (context.json) {
     const missing = isComplete ? {} : { leftOut: leftOut.map(({ path }) => path) }
     context.value({ event: 'summary', ...summary, sizeBytes, ...missing, ...merged })
   } else {
-    const without = isComplete ? '' : `, without ${entries(leftOut.length)}`
+    const without = isComplete ? '' : `, skipped ${entries(leftOut.length)}`
     const path = shown(displayPath(context.io.cwd, summary.path))
     const unchanged = merged?.unchangedFiles
       ? `, ${count(merged.unchangedFiles, 'file')} unchanged`
@@ -262,17 +262,17 @@ export function reportSaved(
     context.line(`saved ${path} (${humanBytes(sizeBytes)}${unchanged})${without}`)
   }
   if (leftOut.some(({ hasFailed }) => hasFailed)) {
-    context.note('to try the missing files again, repeat the command with --force')
+    context.note('to retry the missing files, run the command again with --force')
   }
   return isComplete ? 0 : EXIT_PARTLY
 }
 
 function noteExtra(context: CommandContext, extra: readonly string[]): void {
   if (extra.length === 0) return
-  context.note(`note: kept ${entries(extra.length)} that this version doesn't have:`)
+  context.note(`note: kept ${entries(extra.length)} not present in the downloaded version:`)
   for (const path of extra.slice(0, EXTRA_SHOWN_MAX)) context.noteAsIs(`  ${shown(path)}`)
   const more = extra.length - EXTRA_SHOWN_MAX
-  if (more > 0) context.note(`  and ${grouped(more)} more; --json lists all`)
+  if (more > 0) context.note(`  and ${grouped(more)} more; use --json to list them all`)
 }
 
 interface FolderWriterInit
@@ -592,6 +592,6 @@ export function isMissing(error: unknown): boolean {
 
 function tooManyEntries(max: number): DpsError {
   return new DpsError('RESOURCE_EXHAUSTED', `the folder has more than ${max} entries`, {
-    hint: 'allow more with: --max-entries N',
+    hint: 'raise the limit with: --max-entries N',
   })
 }

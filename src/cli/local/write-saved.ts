@@ -439,7 +439,7 @@ export class SavedFilesWriter {
     const parts = [
       `${shown(readableName(path))}: ${humanBytes(missingBytes)} of ${humanBytes(sizeBytes)} are missing`,
       reason,
-      nodes.length > 0 && `it was also on: ${nodes.join(', ')}`,
+      nodes.length > 0 && `it was also stored on: ${nodes.join(', ')}`,
     ]
     this.#incomplete.push(parts.filter(Boolean).join('; '))
   }
@@ -482,10 +482,10 @@ export class SavedFilesWriter {
     } else {
       for (const line of [...this.#incomplete, ...this.#leftOut]) context.line(line)
       const place = shown(displayPath(context.io.cwd, this.#out))
-      const before = this.#resumedFiles > 0 ? `, ${this.#resumedFiles} of them before` : ''
+      const before = this.#resumedFiles > 0 ? `, ${this.#resumedFiles} of them already there` : ''
       context.line(`saved ${count(this.#files, 'file')} to ${place}${before}`)
       if (incomplete > 0) context.line(`${count(incomplete, 'file')} incomplete`)
-      if (leftOut > 0) context.line(`${count(leftOut, 'entry', 'entries')} left out`)
+      if (leftOut > 0) context.line(`${count(leftOut, 'entry', 'entries')} skipped`)
     }
     return incomplete + leftOut > 0 ? EXIT_PARTLY : 0
   }
@@ -612,7 +612,7 @@ function statOfUnfinished(path: string): Stats {
 function disturbed(): DpsError {
   return new DpsError(
     'DATA_LOSS',
-    'its .dps-incomplete file was removed or changed meanwhile; repeat the command',
+    'its .dps-incomplete file was removed or modified during the restore; run the command again',
   )
 }
 

@@ -20,7 +20,7 @@ export const copy: CliCommand = async (context, [source, target], options) => {
   const isFolder = (await entryAt(client, from, { signal })).kind === 'directory'
   if (isFolder && options.recursive !== true) {
     throw new DpsError('FAILED_PRECONDITION', `${from} is a folder`, {
-      hint: 'copy it with everything in it: -r',
+      hint: 'to copy it and everything in it, add -r',
     })
   }
   const { ifVersion, ifTargetVersion } = options as Record<string, number | undefined>
@@ -30,7 +30,7 @@ export const copy: CliCommand = async (context, [source, target], options) => {
     .copy(request, { signal, timeoutMs: COPY_TIMEOUT_MS })
     .catch((error) => {
       if (isFolder && toDpsError(error).code === 'RESOURCE_EXHAUSTED')
-        context.note('what was copied so far stays; remove it before you try again')
+        context.note('a partial copy was left behind; remove it before you try again')
       throw error
     })
   const { path, version, replaced, files, directories } = copied
@@ -52,7 +52,7 @@ function insideCluster(given: Operand): string {
     if (!(error instanceof DpsError)) throw error
     throw usageError(
       error.message,
-      'cp copies inside the cluster; for files of this machine, use put or get',
+      'cp only copies within the drive; to upload or download files, use put or get',
     )
   }
 }

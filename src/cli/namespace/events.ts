@@ -13,7 +13,10 @@ import { shown } from '../output/format.js'
 export const events: CliCommand = async (context, _args, options) => {
   const since = options.since as string | undefined
   if (since !== undefined && !isPosition(since))
-    throw usageError(`${shown(since)} is not a position`, 'take it from: dps-node events --json')
+    throw usageError(
+      `${shown(since)} is not a valid position`,
+      'use a position printed by: dps-node events --json',
+    )
   const { client } = await context.running()
   const changes = await client.changes({ since, signal: context.signal })
   let known = changes.since
@@ -27,7 +30,7 @@ export const events: CliCommand = async (context, _args, options) => {
     } else if (context.json) context.value({ event: 'reset', position })
     else {
       context.note(
-        'warning: changes are missing here: this node no longer has all changes since that position',
+        'warning: some changes were skipped, because this node no longer has a complete record since that position',
       )
     }
     known = position

@@ -18,7 +18,7 @@ export const find: CliCommand = async (context, [pattern, folder = '/'], options
   const text = String(pattern)
   if (text.trim() === '' || text.startsWith('/')) {
     throw usageError(
-      'find needs a pattern for names first, and then the folder',
+      'find expects a name pattern first, followed by the folder to search',
       'for example: dps-node find "*.pdf" /docs',
     )
   }

@@ -64,7 +64,7 @@ function pathFolder(context: CommandContext, node: LastingNode, init: PathFolder
         for await (const { entries } of namespace.listPath(request, { signal })) {
           for (const { name, path, kind, cid, sizeBytes, target, mode, mtimeNs } of entries) {
             if (isBucket({ name, path })) {
-              context.noteAsIs(`note: the bucket ${name} is not saved; copy it with an S3 client`)
+              context.noteAsIs(`note: skipped the bucket ${name}; use an S3 client to download it`)
               continue
             }
             const isUnavailable = async () => {

@@ -106,7 +106,7 @@ export async function noteImportSize(
   const size = await measureFolder(init.local, signal, init.includes)
   const text = importText(size, freeBytes)
   if (size.sizeBytes > freeBytes)
-    context.note(`warning: ${text}. Unless the drive has most of it already, ${init.advice}`)
+    context.note(`warning: ${text}. Unless most of it is already in the drive, ${init.advice}`)
   else if (!init.quiet && size.sizeBytes > Math.min(NOTABLE_BYTES, freeBytes * NOTABLE_SHARE))
     context.note(`note: ${text}`)
 }
@@ -117,5 +117,5 @@ export async function noteImportSize(
  */
 export function importText({ files, sizeBytes }: ImportSize, freeBytes?: number): string {
   const free = freeBytes === undefined ? '' : `, and the drive has ${humanBytes(freeBytes)} free`
-  return `the folder has ${humanBytes(sizeBytes)} in ${count(files, 'file')}${free}`
+  return `the folder contains ${count(files, 'file')} (${humanBytes(sizeBytes)})${free}`
 }

@@ -52,7 +52,7 @@ export class MoveProof {
     if ((await this.possiblePaths())(path)) return
     throw new DpsError(
       'FAILED_PRECONDITION',
-      `the drive would have the only copy of these files: it has one node, and no backup on another disk includes ${path}`,
+      `the drive would have the only copy of these files: it runs on a single machine, and no backup on another disk includes ${path}`,
       { hint: `nothing was changed; ${WAYS_OUT}` },
     )
   }
@@ -114,7 +114,7 @@ export class MoveProof {
 
   /** Returns the message that is shown when the move has to wait for a second copy. */
   pauseText(example: StoredFile): string {
-    return `paused: ${example.path} is not yet on two physical disks, or on a disk and in a backup. The move continues by itself. Check with \`dps-node status\` that the other machines are on, and that the folder's policy makes two copies. Nodes on one disk count once. Or ${WAYS_OUT}`
+    return `paused: ${example.path} is not yet on two physical disks, or on a disk and in a backup. The move will continue automatically. Run \`dps-node status\` to check that the other machines are online, and make sure that the folder's policy keeps two copies. Nodes that share a disk count as one. Alternatively, ${WAYS_OUT}`
   }
 
   /**
@@ -165,10 +165,12 @@ export class MoveProof {
       const verify = files.map(({ cid }) => cid)
       const { verified } = await runTask(context, name, 'backup', { verify })
       if (verified?.location) return { cids: verified.cids, location: verified.location }
-      context.note(`warning: the node that writes to ${name} must be updated for this move`)
+      context.note(
+        `warning: the node that runs the backup to ${name} is too old to verify this move; update it`,
+      )
     } catch (error) {
       context.signal.throwIfAborted()
-      context.noteAsIs(`warning: the backup to ${name} has failed: ${toDpsError(error).message}`)
+      context.noteAsIs(`warning: the backup to ${name} failed: ${toDpsError(error).message}`)
     }
     return undefined
   }

@@ -14,8 +14,8 @@ import { allMountPoints } from '../../filesystem/index.js'
 import type { FoundEntry } from '../../ingest/index.js'
 import { type ImportSize, measureFolder } from './import-size.js'
 
-const BESIDE = 'move the folders beside it one by one'
-const STOP_SYNCING = 'the deletions would reach the other computers'
+const BESIDE = 'move the other folders next to it one at a time'
+const STOP_SYNCING = 'the deletions would be synced to your other computers'
 
 /**
  * The kinds of folder that must not be emptied. A folder is of a given kind if every marker pattern
@@ -23,22 +23,22 @@ const STOP_SYNCING = 'the deletions would reach the other computers'
  */
 const PROTECTED_FOLDERS = [
   {
-    what: 'a data directory of dps-node',
+    what: 'a dps-node data directory',
     markers: [/^version\.json(\.copy)?$/, /^(identity\.key|device\.json)(\.copy)?$/],
     hint: BESIDE,
   },
-  { what: 'a disk of dps-node', markers: [/^disk\.json(\.copy)?$/, /^chunks$/], hint: BESIDE },
+  { what: 'a disk used by dps-node', markers: [/^disk\.json(\.copy)?$/, /^chunks$/], hint: BESIDE },
   { what: 'a vault', markers: [/^keys$/, /^(packs|catalogs|latest)$/], hint: BESIDE },
   {
     what: 'a folder that dps-node syncs',
     markers: [/^\.dps-sync$/],
-    hint: `${STOP_SYNCING}. Move .dps-sync out of the folder, after ending the pair with: dps-node sync rm FOLDER`,
+    hint: `${STOP_SYNCING}. Move .dps-sync out of the folder once you have stopped syncing it with: dps-node sync rm FOLDER`,
   },
   {
     what: 'a folder that another program syncs',
     // Syncthing, Dropbox, and the desktop clients of Nextcloud and ownCloud.
     markers: [/^(\.stfolder|\.dropbox\.cache|\._?sync_\w+\.db)$/],
-    hint: `${STOP_SYNCING}. Remove the folder from that program, and then delete the marker that it has left`,
+    hint: `${STOP_SYNCING}. Remove the folder from that program, then delete the marker that it left behind`,
   },
 ]
 
@@ -75,7 +75,7 @@ export class MoveSource {
    */
   async check(signal: AbortSignal): Promise<ImportSize> {
     await access(this.root, constants.W_OK).catch(() => {
-      throw this.#refusal(this.root, 'read-only', 'copy it, without --move')
+      throw this.#refusal(this.root, 'read-only', 'to copy it instead, omit --move')
     })
     if (process.platform === 'linux') {
       const { listMounts } = await import('../../mount/index.js')
@@ -85,7 +85,7 @@ export class MoveSource {
           throw this.#refusal(
             folder,
             'a mount of the drive',
-            'inside the drive, use: dps-node mv FROM TO',
+            'to move files within the drive, run: dps-node mv FROM TO',
           )
       }
     }
@@ -110,7 +110,7 @@ export class MoveSource {
     for (const { what, markers, hint } of PROTECTED_FOLDERS) {
       const found = markers.map((marker) => names.find((name) => marker.test(name)))
       if (!found.includes(undefined))
-        throw this.#refusal(folder, `${what} (it has ${found.join(' and ')})`, hint)
+        throw this.#refusal(folder, `${what} (it contains ${found.join(' and ')})`, hint)
     }
   }
 

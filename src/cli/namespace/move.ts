@@ -134,11 +134,13 @@ export async function moveFolder(context: CommandContext, init: MoveInit): Promi
   const size = await source.check(signal)
   await proof.checkPossible(path)
   const freeBytes = await freeBytesAt(client, path, { policy: init.storage.policy, signal })
-  const copies = force ? 'one disk holds it' : 'two disks, or a disk and a backup, hold it'
+  const copies = force
+    ? 'it is stored on one disk'
+    : 'it is stored on two disks, or on a disk and in a backup'
   await confirmLoss(context, {
-    warning: `${importText(size, freeBytes)}. Each file is deleted from ${shown(readableName(source.root))} once ${copies}. Extended attributes and ACLs are not kept`,
+    warning: `${importText(size, freeBytes)}. Each file will be deleted from ${shown(readableName(source.root))} once ${copies}. Extended attributes and ACLs are not preserved`,
     force: yes || (force && !isAsked(context)),
-    hint: 'to do it, add --yes',
+    hint: 'to continue, add --yes',
   })
   return await new FolderMove({ context, node, proof, source }, { ...init, size }).run()
 }
@@ -194,7 +196,7 @@ class FolderMove {
     if (context.json) context.value({ event: 'summary', path, ...this.#sums })
     else {
       if (!quiet) context.sumUp(`moved ${count(files, 'file')}, ${humanBytes(sizeBytes)}`)
-      if (kept > 0) context.note(`${entries(kept)} stayed in ${shown(readableName(local))}`)
+      if (kept > 0) context.note(`left ${entries(kept)} in ${shown(readableName(local))}`)
     }
     return kept > 0 ? EXIT_PARTLY : 0
   }
@@ -239,10 +241,11 @@ class FolderMove {
 
   #obstacleOf(entry: FoundEntry): string | undefined {
     const { name, stats } = entry
-    if (!isText(name)) return 'its name is not UTF-8'
+    if (!isText(name)) return 'its name is not valid UTF-8'
     if (this.#source.isMountPoint(entry)) return 'another file system is mounted there'
     if (stats.isDirectory()) return undefined
-    if (!stats.isFile() && !stats.isSymbolicLink()) return 'it is no file, folder or symlink'
+    if (!stats.isFile() && !stats.isSymbolicLink())
+      return 'it is not a regular file, folder or symlink'
     return stats.nlink > 1n ? 'it has other hard links' : undefined
   }
 
@@ -375,7 +378,7 @@ class FolderMove {
 
   async #putSymlink({ local, path, stats }: Item): Promise<void> {
     const target = await readTarget(local)
-    if (!isText(target)) throw obstacle('its target is not UTF-8')
+    if (!isText(target)) throw obstacle('its target is not valid UTF-8')
     const link = { path, target, version: 0, ...attributesOf(stats) }
     await this.#node.call(({ namespace }) => namespace.symlink(link, this.#call))
   }
@@ -402,7 +405,7 @@ class FolderMove {
   async #removeWhenProven(files: readonly Stored[]): Promise<void> {
     let waiting = files
     for (let pauseMs = PAUSE_MS.first; waiting.length > 0; ) {
-      this.#context.progress.waiting('reading the copies back')
+      this.#context.progress.waiting('verifying the copies')
       const proven = await this.#proof.proven(waiting)
       await this.#remove([...proven])
       waiting = waiting.filter((file) => !proven.has(file))
@@ -416,7 +419,7 @@ class FolderMove {
       if (pauseMs === PAUSE_MS.noted) {
         // With `--force`, no second copy is expected, so waiting longer won't help.
         if (this.#init.force) {
-          for (const file of waiting) this.#keep(file, "the drive can't read its copy back")
+          for (const file of waiting) this.#keep(file, "its copy in the drive can't be read back")
           break
         }
         this.#context.note(this.#proof.pauseText(waiting[0]!))
@@ -481,7 +484,7 @@ class FolderMove {
       namespace.statPath({ path }, this.#call),
     )
     if (entry?.version !== version) throw obstacle(`${path} has changed in the drive`)
-    if (vault !== undefined) throw obstacle(`only the vault ${vault} has ${path}`)
+    if (vault !== undefined) throw obstacle(`${path} is stored only in the vault ${vault}`)
   }
 
   /**
@@ -497,8 +500,8 @@ class FolderMove {
         return { entry: undefined }
       })
     if (!entry?.expiresAtMs) return entry
-    throw new DpsError('FAILED_PRECONDITION', `${path} is going to expire in the drive`, {
-      hint: `to keep it: dps-node expire ${shellWord(path)} never`,
+    throw new DpsError('FAILED_PRECONDITION', `${path} is set to expire from the drive`, {
+      hint: `to keep it, run: dps-node expire ${shellWord(path)} never`,
     })
   }
 
@@ -521,7 +524,7 @@ class FolderMove {
     const isOpen = openFiles()
     return items.filter((item) => {
       if (!isOpen(basename(item.local), item.stats.ino)) return true
-      this.#keep(item, 'a program has it open')
+      this.#keep(item, 'it is open in another program')
       return false
     })
   }
@@ -561,10 +564,12 @@ class FolderMove {
   async #difference(item: Stored): Promise<DpsError> {
     const { path, version, isNew } = item
     if (!hasChanged(item))
-      return obstacle(`the drive has something else at ${path}; remove or rename one of them`)
+      return obstacle(
+        `a different file already exists at ${path} in the drive; remove or rename one of them`,
+      )
     if (isNew)
       await this.#node.call(({ namespace }) => namespace.removePath({ path, version }, this.#call))
-    return obstacle('it has changed during the move')
+    return obstacle('it changed during the move')
   }
 
   #keep({ local }: { local: string }, reason: string): void {
@@ -587,7 +592,7 @@ class FolderMove {
   }
 }
 
-const UNPROVEN = 'it was copied, but no file has shown that a second disk has it'
+const UNPROVEN = 'it was copied, but could not be confirmed to be on a second disk'
 const PROBE_NAME = '.dps-move-probe'
 const SILENT_REPORT = { begin() {}, made() {}, skipped() {}, failed() {} }
 

@@ -37,10 +37,13 @@ export const put: CliCommand = async (context, [source, target], options) => {
   if (options.force || options.yes) throw usageError('--force and --yes apply only to --move')
   if (given === '-') {
     if (target === undefined || path.endsWith('/')) {
-      throw usageError('a file from stdin needs a name', 'give one: dps-node put - /notes.txt')
+      throw usageError(
+        'a file name is required when reading from stdin',
+        'for example: dps-node put - /notes.txt',
+      )
     }
     const { client } = await context.node()
-    context.progress.start('putting')
+    context.progress.start('uploading')
     const onEvent = (event: PutEvent) => report.process(event)
     await client.put(context.io.stdin, path, { ...wire, progressHz, onEvent, signal })
     return report.finish()
@@ -53,11 +56,12 @@ export const put: CliCommand = async (context, [source, target], options) => {
   const { path: at, dev, ino } = local
   if (local.isDirectory && !offline) {
     const { noteImportSize } = await import('./import-size.js')
-    const advice = "it won't fit. Add a disk, or use --move if the folder is on a disk of the drive"
+    const advice =
+      "it won't fit. Add a disk, or use --move if the folder is on one of the drive's disks"
     const quiet = options.quiet === true
     await noteImportSize(context, client, { local: at, path, policy, advice, quiet })
   }
-  context.progress.start('putting')
+  context.progress.start('uploading')
   const forceRead = options.forceRead === true
   const request = {
     source: { path: at, dev, ino },
@@ -104,7 +108,7 @@ async function putAndRemove(
   const recursive = options.recursive === true
   const source = await sourceOf(context.io.cwd, given, { recursive, verb: 'move' })
   if (!source.isDirectory)
-    throw usageError(`--move needs a folder, and ${given} is a file or a symlink`)
+    throw usageError(`--move requires a folder, but ${given} is a file or a symlink`)
   const { chunkSizeBytes, chunker } = context.settings.publish
   const { moveFolder } = await import('./move.js')
   return await moveFolder(context, {
@@ -144,11 +148,14 @@ async function putContent(
   how: { policy: string; ttlMs: number; version?: number },
 ): Promise<number> {
   if (target === undefined) {
-    throw usageError('a CID needs a path', `give one: dps-node put ${cid} /photo.jpg`)
+    throw usageError(
+      'a destination path is required for a CID',
+      `for example: dps-node put ${cid} /photo.jpg`,
+    )
   }
   const { client } = await context.node()
   const request = { cid, path: clusterPath(String(target)), ...how }
-  context.progress.waiting('fetching what is missing')
+  context.progress.waiting('fetching missing data')
   const answer = await client.namespace.putContent(request, {
     signal: context.signal,
     timeoutMs: PUT_CONTENT_TIMEOUT_MS,
@@ -157,7 +164,7 @@ async function putContent(
   if (context.json) context.value({ event: 'added', cid, path, files, directories, leftOut })
   else context.line(`added ${context.verbose ? `${cid} ` : ''}${shown(path)}`)
   if (leftOut === 0) return 0
-  context.note(`${count(leftOut, 'entry', 'entries')} left out: the names are not UTF-8`)
+  context.note(`skipped ${count(leftOut, 'entry', 'entries')}, because names must be valid UTF-8`)
   return EXIT_PARTLY
 }
 
@@ -167,7 +174,7 @@ async function putContent(
  */
 function noteOldFolder(context: CommandContext, path: string, ttlMs: number): void {
   context.note(
-    `${shown(path)} existed before, so it doesn't expire; to change that: dps-node expire ${shellWord(path)} ${formatDuration(ttlMs)}`,
+    `${shown(path)} already existed, so it was not set to expire; to make it expire, run: dps-node expire ${shellWord(path)} ${formatDuration(ttlMs)}`,
   )
 }
 
@@ -207,7 +214,9 @@ export const mkdir: CliCommand = async (context, [given], options) => {
   for (const path of paths) {
     const made = await client.namespace.mkdir({ path, parents }, { signal }).catch((error) => {
       throw error instanceof DpsError && error.code === 'NOT_FOUND' && !parents
-        ? new DpsError(error.code, error.message, { hint: 'make its parents too: -p' })
+        ? new DpsError(error.code, error.message, {
+            hint: 'to create missing parent folders, add -p',
+          })
         : error
     })
     if (context.json) {
@@ -241,7 +250,9 @@ export const move: CliCommand = async (context, [from, to], options) => {
     .listUsers({}, { signal: context.signal })
     .catch(() => undefined)
   for (const { name } of peopleWithFolderIn(listed?.users ?? [], paths.from))
-    context.note(`warning: the rights of ${name} don't follow the folder; see: dps-node user ls`)
+    context.note(
+      `warning: the permissions of ${name} still refer to the old path; see: dps-node user ls`,
+    )
 }
 
 /**
@@ -252,7 +263,10 @@ export const remove: CliCommand = async (context, [given], options) => {
   const paths = (given as string[]).map(clusterPath)
   const how = { recursive: options.recursive === true, ...expectedOf(options) }
   if (how.version !== undefined && paths.length > 1) {
-    throw usageError('--if-version names the version of one path', 'remove them one by one')
+    throw usageError(
+      '--if-version can only be used with a single path',
+      'remove the paths one at a time',
+    )
   }
   const { client } = await context.node()
   const { signal } = context
@@ -278,18 +292,18 @@ export const remove: CliCommand = async (context, [given], options) => {
   if (last !== undefined && last.keptUntilMs > 0 && !context.json) {
     const until = localDay(last.keptUntilMs)
     context.note(
-      `kept until ${until}; bring it back with: dps-node restore ${shellWord(last.path)}`,
+      `kept in the trash until ${until}; to restore it, run: dps-node restore ${shellWord(last.path)}`,
     )
     if (last.historyUntilMs > last.keptUntilMs) {
       const latest = localDay(last.historyUntilMs)
       context.note(
-        `the history may need its space until ${latest}: dps-node history retention show`,
+        `version history may keep using its space until ${latest}; see: dps-node history retention show`,
       )
     }
     // Removing a folder doesn't visit the files in it, so their policies are not changed.
     if (mayStayPublic) {
       context.note(
-        'files with the policy public in a removed folder stay public while it is kept; to free everything in the trash now: dps-node trash empty',
+        'public files in a removed folder stay public while the folder is in the trash; to delete everything in the trash now, run: dps-node trash empty',
       )
     }
   }

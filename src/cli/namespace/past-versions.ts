@@ -44,7 +44,7 @@ export const undo: CliCommand = async (context, [given], options) => {
   const path = given === undefined ? '' : clusterPath(String(given))
   const { since, change } = options as { since?: string; change?: string }
   if (since !== undefined && change !== undefined)
-    throw usageError('--since and --change exclude each other', 'give only one of them')
+    throw usageError("--since and --change can't be used together", 'use only one of them')
   const when =
     since !== undefined
       ? sinceOf(since)
@@ -75,10 +75,11 @@ export const undo: CliCommand = async (context, [given], options) => {
   }
   if (undone > NAMED_MAX && !json)
     context.line(
-      `undid the changes of ${count(undone, 'file or folder', 'files and folders')} in all`,
+      `undid changes to ${count(undone, 'file or folder', 'files and folders')} in total`,
     )
-  if (hasRemoved && !json) context.note('what was removed is in the trash; see: dps-node trash ls')
-  if (undone === 0 && failures.length === 0) context.note('nothing was changed since')
+  if (hasRemoved && !json)
+    context.note('the removed items are in the trash; see: dps-node trash ls')
+  if (undone === 0 && failures.length === 0) context.note('there are no changes to undo')
   if (failures.length === 0) return 0
   return undone > 0 ? EXIT_PARTLY : 1
 }
@@ -95,7 +96,7 @@ async function defaultFolder(context: CommandContext, client: ApiClient): Promis
   // If there is no writable folder, let the node reject the request and explain why.
   if (folders.length === 0 || folders.includes('/')) return ''
   if (folders.length === 1) return folders[0]!
-  throw usageError('the command needs a path', `add one of your folders: ${folders.join(', ')}`)
+  throw usageError('a path is required', `specify one of your folders: ${folders.join(', ')}`)
 }
 
 /**
@@ -149,7 +150,7 @@ export const versions: CliCommand = async (context, [given]) => {
   context.table([['VERSION', 'MODIFIED', 'SIZE', 'BY', ''], ...current, ...rows], 4)
   const [latest] = versions
   if (latest === undefined) return
-  context.note(`bring one back with: dps-node restore ${shellWord(path)} ${latest.number}`)
+  context.note(`to restore a version, run: dps-node restore ${shellWord(path)} ${latest.number}`)
 }
 
 /**
@@ -181,16 +182,16 @@ const NUMBER = /^[1-9]\d{0,14}$/
 function changeNumber(text: string): number {
   if (NUMBER.test(text)) return Number(text)
   throw usageError(
-    `${JSON.stringify(text)} is not the number of a change`,
-    'an undo that is refused names the number',
+    `${JSON.stringify(text)} is not a valid change number`,
+    'undo prints the number when it refuses to undo a change',
   )
 }
 
 function versionNumber(text: string, path: string): number {
   if (NUMBER.test(text)) return Number(text)
   throw usageError(
-    `${JSON.stringify(text)} is not the number of a version`,
-    `list them with: dps-node versions ${shellWord(path)}`,
+    `${JSON.stringify(text)} is not a valid version number`,
+    `list the versions with: dps-node versions ${shellWord(path)}`,
   )
 }
 
@@ -246,26 +247,28 @@ export const trashEmpty: CliCommand = async (context, [given], options) => {
   const sealed = preview.sealed?.files ? preview.sealed : undefined
   const isTaken = sealed !== undefined && preview.mayForce && !keepHistory
   const losses = [
-    preview.items?.count && `this deletes for good ${pastItems(preview.items)}`,
-    isTaken && `sealed states of the history lose ${sealedFiles(sealed)}`,
+    preview.items?.count && `this will permanently delete ${pastItems(preview.items)}`,
+    isTaken && `history snapshots will lose ${sealedFiles(sealed)}`,
   ].filter(Boolean)
   if (losses.length > 0) {
-    const spare = isTaken ? 'to leave the sealed files in the trash: --keep-history; ' : ''
-    const hint = `${spare}to delete all that is listed: --force`
+    const spare = isTaken
+      ? 'to keep the files that history snapshots contain, add --keep-history; '
+      : ''
+    const hint = `${spare}to delete everything listed, add --force`
     await confirmLoss(context, { warning: losses.join('; '), force, hint })
   }
   const request = { ...selection, force: isTaken, untilIndex: preview.index }
   const { dropped } = await client.versions.emptyTrash(request, call)
   if (context.json) context.value({ event: 'emptied', dropped })
-  else context.line(dropped === 0 ? 'nothing was dropped' : `dropped ${count(dropped, 'item')}`)
+  else context.line(dropped === 0 ? 'nothing was deleted' : `deleted ${count(dropped, 'item')}`)
   if (sealed !== undefined && !isTaken) {
-    const who = preview.mayForce ? '' : '; only an admin can destroy them'
-    context.noteAsIs(`kept for the sealed states of the history: ${sealedFiles(sealed)}${who}`)
+    const who = preview.mayForce ? '' : '; only an admin can delete them'
+    context.noteAsIs(`kept because they are in history snapshots: ${sealedFiles(sealed)}${who}`)
   }
   if ((await ownFolders(context, client)) !== undefined) return
   const retention = await client.history.showRetention({}, call).catch(() => undefined)
   if (retention !== undefined && retention.lockMs > 0) {
-    context.note('the locked history keeps its files; see: dps-node history retention show')
+    context.note('files in locked history snapshots are kept; see: dps-node history retention show')
   }
 }
 
@@ -293,7 +296,7 @@ export const trashKeep: CliCommand = async (context, [given, folder], options) =
   const inherit = text === 'default'
   const windowMs = text === '0' || inherit ? 0 : parseDuration(text)
   if (windowMs === undefined) {
-    const accepted = 'accepted: 0, a duration like 30d, or for a folder "default"'
+    const accepted = 'accepted: 0, a duration like 30d, or "default" (for a folder)'
     throw usageError(`bad duration: ${JSON.stringify(text)}`, accepted)
   }
   const path = folder === undefined ? '/' : clusterPath(String(folder))
@@ -306,27 +309,27 @@ export const trashKeep: CliCommand = async (context, [given, folder], options) =
   )
   const losses = [
     shortened?.count &&
-      `the new time also applies to what is kept already, and may delete at once ${pastItems(shortened)}`,
+      `the new period also applies to items that are already kept, and may immediately delete ${pastItems(shortened)}`,
     sealed?.files &&
-      `sealed states of the history lose each file as soon as it is replaced or removed. They contain ${sealedFiles(sealed)}`,
+      `history snapshots will lose each file as soon as it is replaced or removed. They currently contain ${sealedFiles(sealed)}`,
   ].filter(Boolean)
   if (losses.length > 0) {
     await confirmLoss(context, {
       warning: losses.join('; '),
       force: options.force === true,
-      hint: `to set it anyway: dps-node trash keep ${text} ${shellWord(path)} --force`,
+      hint: `to set it anyway, run: dps-node trash keep ${text} ${shellWord(path)} --force`,
     })
   }
   const force = options.force === true || Boolean(sealed?.files)
   await client.versions.setUndoWindow({ ...request, force }, call)
   const files = `removed and replaced files${path === '/' ? '' : ` in ${shown(path)}`}`
   if (context.json) context.value({ event: 'set', path, windowMs: inherit ? null : windowMs })
-  else if (inherit) context.line(`${files} are kept as long as in the folder above`)
-  else if (windowMs === 0) context.line(`${files} are no longer kept, not even for the history`)
+  else if (inherit) context.line(`${files} are kept for as long as in the parent folder`)
+  else if (windowMs === 0) context.line(`${files} are no longer kept, not even in version history`)
   else context.line(`${files} are kept for ${formatDuration(windowMs)}`)
   if (path !== '/') {
     context.note(
-      `what is in the trash already keeps at least its time; to free it now: dps-node trash empty ${shellWord(path)} --all`,
+      `items already in the trash are kept for at least their original period; to delete them now, run: dps-node trash empty ${shellWord(path)} --all`,
     )
   }
   const retention = await client.history.showRetention({}, call).catch(() => undefined)
@@ -334,7 +337,7 @@ export const trashKeep: CliCommand = async (context, [given, folder], options) =
   const longestMs = Math.max(hourlyMs, dailyMs, weeklyMs, monthlyMs)
   if (windowMs === 0 || longestMs <= windowMs) return
   context.note(
-    `the history may keep them for up to ${formatDuration(longestMs)}; see: dps-node history retention show`,
+    `version history may keep them for up to ${formatDuration(longestMs)}; see: dps-node history retention show`,
   )
 }
 
@@ -386,7 +389,7 @@ function size({ kind, sizeBytes }: { kind: string; sizeBytes: number }): string 
  */
 function keptUntil({ keptUntilMs, historyUntilMs }: PastVersion): string {
   const longer =
-    historyUntilMs > keptUntilMs ? `, by the history until ${localDay(historyUntilMs)}` : ''
+    historyUntilMs > keptUntilMs ? `, in history until ${localDay(historyUntilMs)}` : ''
   return `kept until ${localDay(keptUntilMs)}${longer}`
 }
 

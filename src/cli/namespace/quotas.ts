@@ -85,7 +85,7 @@ export const quotaSet: CliCommand = async (context, [path, size], options) => {
     { signal: context.signal },
   )
   if (context.json) context.value({ event: 'set', ...request })
-  else context.line(`${shown(request.path)} may have ${humanBytes(request.limitBytes)}`)
+  else context.line(`${shown(request.path)} is now limited to ${humanBytes(request.limitBytes)}`)
 }
 
 /** Implements `quota rm`: removes the size limit of a folder. */
@@ -95,5 +95,5 @@ export const quotaRemove: CliCommand = async (context, [given], options) => {
   const request = { path, limitBytes: 0, ...expectedOf(options) }
   await client.namespace.setQuota(request, { signal: context.signal })
   if (context.json) context.value({ event: 'removed', path })
-  else context.line(`${shown(path)} has no quota any more`)
+  else context.line(`${shown(path)} no longer has a quota`)
 }

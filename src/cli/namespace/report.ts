@@ -168,18 +168,23 @@ export class PutReport {
       const elapsedMs = performance.now() - this.#startedAtMs
       if (!this.#quiet) context.sumUp(`put ${transferred({ ...this.#sums, elapsedMs })}`)
       if (!this.#quiet && this.#updated > 0) {
-        const what = `${count(this.#updated, 'file')} only got another date, policy or expiry`
-        context.note(`note: ${what}; undo skips that, and takes the change before`)
+        const what = `only the date, policy or expiry changed for ${count(this.#updated, 'file')}`
+        context.note(
+          `note: ${what}; undo skips such updates and reverts the previous change instead`,
+        )
       }
-      if (failed > 0) context.note(`${entries(failed)} could not be put`)
+      if (failed > 0) context.note(`${entries(failed)} could not be stored`)
       const { copies, copiesWanted } = this.#places
       if (!this.#quiet && this.#sums.files > 0 && copies < copiesWanted) {
         const exist = copies === 1 ? '1 copy exists' : `${copies} copies exist`
-        const mayFail = ['no node', '1 node'][copies - 1] ?? `${copies - 1} nodes`
+        const mayFail =
+          copies > 1
+            ? `can tolerate the loss of ${count(copies - 1, 'machine')}`
+            : 'have no redundancy'
         context.note(
           this.#erasureCode === ''
-            ? `note: ${exist} so far; ${copiesWanted} are wanted`
-            : `note: ${mayFail} may fail so far; the missing parts of ${this.#erasureCode} follow`,
+            ? `note: ${exist} so far; the target is ${copiesWanted}`
+            : `note: for now, the files ${mayFail}; the remaining parts of the ${this.#erasureCode} erasure code will be written later`,
         )
       }
     }

@@ -46,9 +46,10 @@ export async function listPath(
     if (context.out.closed) return
   }
   if (context.json) return
-  if (bucket) context.note(`to list the objects of a bucket: dps-node ls ${bucket}`)
+  if (bucket) context.note(`to list the objects in a bucket, run: dps-node ls ${bucket}`)
   const own = isEmpty && path === '/' && state.at === 0 && (await ownFolders(context, client))
-  if (own) context.note(`you may use only ${shown(own.join(', '))}, and no such folder exists`)
+  if (own)
+    context.note(`you only have access to ${shown(own.join(', '))}, and no such folder exists`)
 }
 
 /**
@@ -76,7 +77,9 @@ export async function statPath(
           .catch((error) => {
             // The entry can still be shown without the details of its content.
             signal.throwIfAborted()
-            context.noteAsIs(`note: its content can't be reached: ${toDpsError(error).message}`)
+            context.noteAsIs(
+              `note: the file's content is unavailable: ${toDpsError(error).message}`,
+            )
             return undefined
           })
       : undefined
@@ -115,12 +118,12 @@ function screen(
     print('Size', exact(entry.sizeBytes))
     if (content !== undefined) fileRows(context, content)
     else if (vault !== undefined)
-      print('SHA-256', entry.sha256 || 'not known; the CID verifies the file')
+      print('SHA-256', entry.sha256 || 'unknown; the file is verified by its CID')
     print('Policy', policyText)
-    if (failuresTolerated !== undefined) print('May fail', mayFail(failuresTolerated))
+    if (failuresTolerated !== undefined) print('Redundancy', mayFail(failuresTolerated))
     if (vault !== undefined)
-      print('Cold', `${holders.length > 0 ? 'a part is ' : ''}only in the vault ${vault}`)
-    for (const holder of holders) print('Holder', names.get(holder) ?? holder)
+      print('Cold', `${holders.length > 0 ? 'partly ' : ''}stored only in the vault ${vault}`)
+    for (const holder of holders) print('Stored on', names.get(holder) ?? holder)
     if (content !== undefined) print('Here', exact(content.localBytes))
   }
   if (entry.kind === 'directory') {

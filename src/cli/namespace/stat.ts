@@ -59,7 +59,7 @@ export function statScreen(
   row(context, 'Here', exact(answer.localBytes))
   row(context, 'Pinned', pinnedText(answer))
   if (answer.failuresTolerated !== undefined)
-    row(context, 'May fail', mayFail(answer.failuresTolerated))
+    row(context, 'Redundancy', mayFail(answer.failuresTolerated))
   if (answer.copies.length === 0) row(context, 'Copies', 'none known')
   for (const { peerId, where } of answer.copies)
     row(context, 'Copy', `${names.get(peerId) ?? peerId}  ${shown(where)}`)
@@ -75,10 +75,11 @@ function pinnedText({ pinned, policy }: StatResponse): string {
  * that the file is already unreadable.
  */
 export function mayFail(failuresTolerated: number): string {
-  if (failuresTolerated < 0) return "can't be read from its holders now: `status` says why"
+  if (failuresTolerated < 0)
+    return "none: the file can't be read right now; run `status` to see why"
   return failuresTolerated === 0
-    ? 'no node: there is no spare copy'
-    : `any ${count(failuresTolerated, 'node')}`
+    ? "none: can't tolerate the loss of any machine"
+    : `can tolerate the loss of ${count(failuresTolerated, 'machine')}`
 }
 
 /**

@@ -116,7 +116,7 @@ async function checkFolders(
     const target = child.isSymbolicLink() ? await readTarget(path).catch(() => '') : ''
     bytes += ENTRY_BYTES + wireBytes(name) + wireBytes(target)
     if (bytes > DIRECTORY_BYTES_MAX) {
-      throw tooLarge(folder, `the list of its entries exceeds ${humanBytes(DIRECTORY_BYTES_MAX)}`)
+      throw tooLarge(folder, `its listing exceeds ${humanBytes(DIRECTORY_BYTES_MAX)}`)
     }
     if (child.isDirectory()) await checkFolders(path, filter, signal)
   }
@@ -129,7 +129,7 @@ function wireBytes(name: string): number {
 
 function tooLarge(folder: string, why: string): DpsError {
   return new DpsError('RESOURCE_EXHAUSTED', `${readableName(folder)} can't be uploaded: ${why}`, {
-    hint: "nothing of it was sent; divide it into subfolders, or publish it on the node's own machine",
+    hint: 'nothing was uploaded; split it into subfolders, or publish it on the machine where the node runs',
   })
 }
 

@@ -56,7 +56,7 @@ export const bench: CliCommand = async (context, _args, options) => {
     ]
     for (const [index, step] of steps.entries()) {
       context.progress.start('measuring')
-      context.progress.updateCount(index + 1, steps.length, 'measures')
+      context.progress.updateCount(index + 1, steps.length, 'measurements')
       print(await step())
       context.signal.throwIfAborted()
     }
@@ -143,7 +143,7 @@ async function diskRead(directory: string, signal: AbortSignal): Promise<Measure
       measure: 'disk read',
       value,
       unit: 'B/s',
-      note: 'the same file, possibly from the cache of the system',
+      note: 'the same file, possibly from the page cache',
     }
   } finally {
     await handle.close()
@@ -223,7 +223,7 @@ async function nodeCall(context: CommandContext): Promise<Measure | undefined> {
     await client.node.id({}, { signal: context.signal })
     times.push(performance.now() - start)
   }
-  return { measure: 'node', value: median(times), unit: 'ms', note: 'a call of its API, median' }
+  return { measure: 'node', value: median(times), unit: 'ms', note: 'one API call, median' }
 }
 
 function median(values: readonly number[]): number {

@@ -89,7 +89,7 @@ export const configSet: CliCommand = async (context, [key, text]) => {
   if (!hasDataDir(dataDir)) throw noDataDirError(dataDir)
   await saveSetting(dataDir, name, value)
   if (context.json) context.value({ key: name, value: jsonValue(name, hideIfSecret(name, value)) })
-  else context.note('a running node uses the new value after its next start')
+  else context.note('the new value takes effect the next time the node starts')
 }
 
 /**

@@ -103,7 +103,7 @@ function announce(context: CommandContext, folder: string, nodes: readonly DemoN
   const first = nodes[0]!
   const last = nodes.at(-1)!
   const on = ({ dataDir }: DemoNode) => `--data-dir ${dataDir}`
-  context.line(`A cluster of ${count(nodes.length, 'node')} runs on this machine:`)
+  context.line(`A cluster of ${count(nodes.length, 'node')} is running on this machine:`)
   for (const { name, node } of nodes) context.line(`  ${name}  ${node.api.url}`)
   context.line('')
   context.line('Try in another terminal:')
@@ -111,9 +111,9 @@ function announce(context: CommandContext, folder: string, nodes: readonly DemoN
   context.line(`  ${program} cat /hello.txt ${on(last)}`)
   context.line(`  ${program} cluster status ${on(first)}`)
   if (nodes.length > 2) {
-    context.line(`  ${program} stop ${on(first)}     # the others continue`)
+    context.line(`  ${program} stop ${on(first)}     # the others keep running`)
     context.line(`  ${program} ls / ${on(last)}`)
   }
   context.line('')
-  context.line('Ctrl-C ends the demo and deletes its files.')
+  context.line('Press Ctrl-C to stop the demo and delete its files.')
 }

@@ -20,13 +20,13 @@ export const deviceJoin: CliCommand = async (context, [argument], options) => {
   const { settings, signal } = context
   const { dataDir } = settings
   if (isDevice(dataDir)) {
-    throw new DpsError('FAILED_PRECONDITION', `${tilde(dataDir)} belongs to a device already`, {
+    throw new DpsError('FAILED_PRECONDITION', `${tilde(dataDir)} is already set up as a device`, {
       hint: 'to join with this code, first run: dps-node device leave',
     })
   }
   context.requireOwnNode('device join', 'run it without --node and DPS_NODE')
   const code = argument === '-' ? await firstLine(context) : String(argument)
-  if (code === '') throw usageError('no code came from stdin')
+  if (code === '') throw usageError('no code was provided on stdin')
   const { checkCode, joinCluster } = await import('../../device/index.js')
   const name = options.name as string | undefined
   checkCode(code, name)
@@ -42,9 +42,9 @@ export const deviceJoin: CliCommand = async (context, [argument], options) => {
   }
   context.line(`joined ${device.clusterId} as the device ${device.name}`)
   if (wasRunning)
-    context.note('the node that ran on this computer was stopped; a device needs none')
-  context.note('commands here now use that drive, for example: dps-node ls')
-  context.note('to keep a folder in step with it: dps-node sync add ~/Documents /documents')
+    context.note("stopped the node on this computer, because a device doesn't need one")
+  context.note('commands on this computer now use that drive, for example: dps-node ls')
+  context.note('to sync a folder with it, run: dps-node sync add ~/Documents /documents')
   context.note('to keep the device running, start it with: dps-node')
 }
 
@@ -56,8 +56,8 @@ export const deviceLeave: CliCommand = async (context, _, options) => {
   const { settings, signal } = context
   const { dataDir } = settings
   if (!context.isDevice) {
-    throw new DpsError('FAILED_PRECONDITION', `${tilde(dataDir)} belongs to no device`, {
-      hint: 'remove another device with: dps-node device rm NAME',
+    throw new DpsError('FAILED_PRECONDITION', `${tilde(dataDir)} is not set up as a device`, {
+      hint: 'to remove a different device, run: dps-node device rm NAME',
     })
   }
   const name = deviceNameOf(dataDir) ?? ''
@@ -69,7 +69,7 @@ export const deviceLeave: CliCommand = async (context, _, options) => {
     signal.throwIfAborted()
     const { code, message, reason } = toDpsError(thrown)
     if (options.force !== true) {
-      const hint = 'to leave without telling the drive: dps-node device leave --force'
+      const hint = 'to leave without notifying the drive, run: dps-node device leave --force'
       throw new DpsError(code, message, { reason, hint, cause: thrown })
     }
     isRevoked = false
@@ -77,8 +77,8 @@ export const deviceLeave: CliCommand = async (context, _, options) => {
   const wasRunning = await stopNode(context)
   await forgetCluster(dataDir)
   if (context.json) context.value({ event: 'left', name, revoked: isRevoked })
-  else context.line('left the drive; the files on this computer stay')
-  if (wasRunning) context.note('the device that ran on this computer was stopped')
+  else context.line('left the drive; the files on this computer were kept')
+  if (wasRunning) context.note('stopped dps-node on this computer')
   await (await import('../sync/pairs.js')).pauseAll(context)
   if (isRevoked) return
   context.note(
@@ -103,7 +103,7 @@ async function checkOwnNode(context: CommandContext, force: boolean): Promise<vo
   const { client } = await context.node()
   const { members, clusterId } = await client.cluster.clusterStatus({}, call)
   if (members.length > 1) {
-    const what = `this computer is a member of ${clusterId}, so it needs no code for a device`
+    const what = `this computer is already a member of ${clusterId}, so it doesn't need to join as a device`
     throw new DpsError('FAILED_PRECONDITION', what, {
       hint: 'to make it a device, first run: dps-node cluster leave',
     })
@@ -116,7 +116,7 @@ async function checkOwnNode(context: CommandContext, force: boolean): Promise<vo
   if (onlyCopies + pins === 0) return
   const files = count(onlyCopies + pins, 'file')
   await confirmLoss(context, {
-    warning: `the node of this computer has ${files} of its own. Its data stays in ${tilde(context.settings.dataDir)}, but can't be read until the device leaves`,
+    warning: `the node on this computer has ${files} of its own. Its data will remain in ${tilde(context.settings.dataDir)}, but can't be read until this device leaves the drive`,
     force,
     hint: 'save the files with: dps-node get / -o FOLDER; then join with: dps-node device join CODE --force',
   })

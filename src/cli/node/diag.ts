@@ -17,7 +17,7 @@ export const diag: CliCommand = async (context, [what]) => {
   if (what === 'workers') return await workers(context)
   throw usageError(
     `unknown command 'diag ${String(what)}'`,
-    'there are: diag, diag healthy, diag workers',
+    'available commands: diag, diag healthy, diag workers',
   )
 }
 
@@ -64,7 +64,7 @@ async function workers(context: CommandContext): Promise<void> {
 }
 
 function stateOf({ state, stepMs, nextInMs }: Worker): string {
-  if (stepMs !== undefined) return `${state}, step began ${humanTime(stepMs)} ago`
+  if (stepMs !== undefined) return `${state}, step started ${humanTime(stepMs)} ago`
   return nextInMs === undefined ? state : `${state}, next in ${humanTime(nextInMs)}`
 }
 
@@ -92,7 +92,7 @@ async function healthy(context: CommandContext): Promise<void> {
   const problems = (health?.problems ?? []).map(({ serviceId, message, hint }) => {
     return `${serviceId}: ${message}${hint === '' ? '' : `; ${context.hint(hint)}`}`
   })
-  throw new DpsError('UNAVAILABLE', `not healthy: ${problems.join('. ') || 'no answer'}`, {
+  throw new DpsError('UNAVAILABLE', `not healthy: ${problems.join('. ') || 'no response'}`, {
     hint: 'see: dps-node status',
   })
 }

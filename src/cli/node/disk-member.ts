@@ -50,7 +50,7 @@ export function diskMemberSpawner({
  * Returns the exit code.
  */
 export async function serveDisk({ signal, io }: CommandContext): Promise<number> {
-  if (process.send === undefined) throw usageError('only a node uses --disk-member')
+  if (process.send === undefined) throw usageError('--disk-member is for internal use only')
   const send = (message: MemberMessage) =>
     new Promise((resolve) => process.send!(message, undefined, {}, resolve))
   const fail = async (error: unknown) => {

@@ -20,14 +20,14 @@ export async function linesForOthers(
   const address = async () => (login === undefined ? url : `${url}/${await login()}`)
   return [
     qrCode(await address()),
-    `In your network ${context.bold(await address())}`,
+    `On your network ${context.bold(await address())}`,
     ...(otherUrls.length > 0 ? [`Also at ${otherUrls.join(', ')}`] : []),
-    ...(login ? ['The QR code and the address each log you in once, within an hour.'] : []),
+    ...(login ? ['The QR code and the link each log you in once, and expire after an hour.'] : []),
     ...(ca === ''
       ? []
       : [
-          'The browser warns of the certificate: choose "Advanced" or "Details", and go on.',
-          `To end the warning, open ${url}/#trust. The fingerprint (SHA-256) is`,
+          'Your browser will show a security warning: choose "Advanced" or "Details", then continue.',
+          `To get rid of the warning, open ${url}/#trust. The SHA-256 fingerprint is`,
           `  ${ca}`,
         ]),
   ]

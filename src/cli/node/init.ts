@@ -43,7 +43,7 @@ export const init: CliCommand = async (context) => {
     context.value({ event: 'initialised', dataDir, peerId, created })
     return
   }
-  context.line(`${created ? 'created' : 'already there:'} ${tilde(dataDir)}`)
+  context.line(`${created ? 'created' : 'already exists:'} ${tilde(dataDir)}`)
   context.line(`Peer ID    ${peerId}`)
 }
 

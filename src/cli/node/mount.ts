@@ -34,7 +34,7 @@ export const mount: CliCommand = async (context, [given], options) => {
   if (given === undefined || given === 'ls') return await list(context)
   context.requireOwnNode(
     'mount',
-    'leave out --node and DPS_NODE to use the node of this machine, or mount the other one with WebDAV: dps-node connect davfs2',
+    'omit --node and DPS_NODE to use the node on this machine, or mount the remote one over WebDAV: dps-node connect davfs2',
   )
   const mounts = await import('../../mount/index.js')
   const folder = resolve(String(given))
@@ -107,7 +107,7 @@ export const umount: CliCommand = async (context, [given], options) => {
   const { listMounts, unmount } = await import('../../mount/index.js')
   const folder = resolve(String(given))
   if (!listMounts().some((one) => one.folder === folder)) {
-    throw new DpsError('NOT_FOUND', `no cluster is mounted at ${shown(tilde(folder))}`, {
+    throw new DpsError('NOT_FOUND', `no drive is mounted at ${shown(tilde(folder))}`, {
       hint: 'list the mounts with: dps-node mount ls',
     })
   }
@@ -169,7 +169,7 @@ async function serve({ settings, io, err }: CommandContext, options: Options): P
       report(since)
       if (since === loggedSince) return
       loggedSince = since
-      err.line(`${new Date().toISOString()} no quorum: changes since ${since} are not known here`)
+      err.line(`${new Date().toISOString()} no quorum: changes made since ${since} may be missing`)
     }
     return new ApiClient(given.isStrict ? found : { ...found, onStale })
   }
@@ -218,7 +218,7 @@ async function removeDeadMount(folder: string): Promise<void> {
     await unmount(folder, { isLazy: true })
     return
   }
-  throw new DpsError('ALREADY_EXISTS', `a cluster is mounted at ${shown(tilde(folder))} already`, {
+  throw new DpsError('ALREADY_EXISTS', `a drive is already mounted at ${shown(tilde(folder))}`, {
     hint: `unmount it with: dps-node umount ${tilde(folder)}`,
   })
 }

@@ -26,9 +26,9 @@ export const reset: CliCommand = async (context, _, options) => {
   const place = tilde(dataDir)
   const what = identity ? 'all data and the identity' : 'all data'
   await confirmLoss(context, {
-    warning: `this deletes ${what} in ${place}`,
+    warning: `this will delete ${what} in ${place}`,
     force: options.force === true,
-    hint: 'to do it: --force',
+    hint: 'to continue, add --force',
   })
   await stopNode(context)
   // Close any node running inside this process, because it also holds the data directory.
@@ -52,7 +52,7 @@ export async function lossesOf(context: CommandContext): Promise<string[]> {
     const disks = members.filter(({ machine }) => machine === peerId).length
     if (disks > 0) {
       losses.push(
-        `the drive and its keys stay on ${count(disks, 'protected disk')}, from which it can be restored; erase them yourself`,
+        `the drive and its keys will remain on ${count(disks, 'protected disk')}, from which it can be restored; erase them separately`,
       )
     } else if (members.length > 1) {
       losses.push(
@@ -74,7 +74,9 @@ export async function lossesOf(context: CommandContext): Promise<string[]> {
     }
     if (onlyCopies > 0) {
       const pins = count(onlyCopies, 'pin')
-      losses.push(`${pins} here may have no copy elsewhere: ${someOf(examples, onlyCopies)}`)
+      losses.push(
+        `${pins} on this node may have no copy elsewhere: ${someOf(examples, onlyCopies)}`,
+      )
     }
     // If there are other members, they keep the names and keys of cold files, so no warning is
     // needed.
@@ -82,12 +84,12 @@ export async function lossesOf(context: CommandContext): Promise<string[]> {
     for (const { summary } of vaults) {
       if (!summary?.coldBytes) continue
       losses.push(
-        `the cold files in the vault '${summary.name}' come back only with its 24 words, and only if a snapshot has them; make one with: dps-node vault run`,
+        `the cold files in the vault '${summary.name}' can only be restored with its 24 recovery words, and only if a snapshot includes them; create one with: dps-node vault run`,
       )
     }
   } catch (error) {
     context.signal.throwIfAborted()
-    losses.push(`it is unknown which files are only here: ${toDpsError(error).message}`)
+    losses.push(`could not check which files exist only on this node: ${toDpsError(error).message}`)
   }
   return losses
 }

@@ -30,14 +30,16 @@ export const diskRestore: CliCommand = async (context, given, { force = false })
   await restoreInto(dataDir, { force: force === true })
   const missing = await joinDisks(context)
   if (context.json) context.value({ event: 'restored', dataDir, disks: folders, missing })
-  else context.line(`restored the drive and the settings from ${count(folders.length, 'disk')}`)
+  else context.line(`restored the drive and its settings from ${count(folders.length, 'disk')}`)
   for (const path of missing) {
     context.note(
-      `warning: the disk that was at ${path} is missing, and some files may need it. After the start, add its folder: dps-node disk add DIR`,
+      `warning: the disk that was at ${path} is missing, and some files may need it. After starting the node, add the disk's folder with: dps-node disk add DIR`,
     )
   }
-  context.note('folders that this machine has synced, and its own pins, must be added again')
-  context.note('invite a spare again if it is missing from this list: dps-node node ls')
+  context.note("this machine's synced folders and pins were not restored; add them again")
+  context.note(
+    'if a spare machine is no longer listed, invite it again; to list the machines, run: dps-node node ls',
+  )
   context.note('start the node with: dps-node start')
 }
 
@@ -51,7 +53,7 @@ async function eraseEmptyNode(context: CommandContext): Promise<void> {
   if ((await lossesOf(context)).length > 0) {
     const message = `${tilde(dataDir)} is not a fresh installation, so nothing was changed`
     throw new DpsError('FAILED_PRECONDITION', message, {
-      hint: 'to restore anyway, stop its node, and move that folder away. If you have only forgotten a disk, start the node, and run: dps-node disk add DIR',
+      hint: 'to restore anyway, stop the node and move that folder elsewhere. If you only left out a disk, start the node and run: dps-node disk add DIR',
     })
   }
   await stopNode(context)
@@ -95,8 +97,8 @@ async function joinDisks(context: CommandContext): Promise<string[]> {
       if (message) throw new DpsError('FAILED_PRECONDITION', message, { ...(hint && { hint }) })
       await delay(POLL_MS, { signal })
     }
-    throw new DpsError('DEADLINE_EXCEEDED', 'the restore has not finished', {
-      hint: 'it continues when you start the node: dps-node start',
+    throw new DpsError('DEADLINE_EXCEEDED', 'the restore did not finish in time', {
+      hint: 'it will continue when you start the node: dps-node start',
     })
   } finally {
     client?.close()

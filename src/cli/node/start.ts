@@ -49,12 +49,12 @@ export const start: CliCommand = async (context, _, options) => {
   if ((await findRunningNode(settings.dataDir)) !== undefined) {
     const hint = hasLanFlag
       ? settings.api.lan
-        ? 'open the running one with: dps-node web --lan'
-        : 'close the running one with: dps-node web --no-lan'
-      : 'stop it with: dps-node stop, or choose another with: --data-dir DIR'
+        ? 'to open the running node to your network, run: dps-node web --lan'
+        : 'to close the running node to your network, run: dps-node web --no-lan'
+      : 'stop it with: dps-node stop, or choose another data directory with --data-dir DIR'
     throw new DpsError(
       'FAILED_PRECONDITION',
-      `a ${asDevice ? 'device' : 'node'} is running on ${tilde(settings.dataDir)} already`,
+      `a ${asDevice ? 'device' : 'node'} is already running on ${tilde(settings.dataDir)}`,
       { exitCode: 11, hint },
     )
   }
@@ -121,12 +121,12 @@ async function limitMemory(context: CommandContext): Promise<void> {
   // The kernel rounds a limit down to whole pages.
   if (limitBytes < MEMORY_BYTES_MIN - 2 ** 20) {
     context.noteAsIs(
-      `warning: this container or service may use only ${humanBytes(limitBytes)} of memory, so the system may kill the node. Raise its limit to at least 256 MB`,
+      `warning: this container or service is limited to ${humanBytes(limitBytes)} of memory, so the system may kill the node. Raise its limit to at least 256 MB`,
     )
   }
   if (isApplied === false && heapBytes > 0 && !context.signal.aborted) {
     context.noteAsIs(
-      'warning: node.memory limits the caches, but not the JavaScript heap. That needs Node.js 22.15 or newer, started neither by a dynamic loader nor with an IPC channel',
+      'warning: node.memory limits the caches, but not the JavaScript heap. Limiting the heap requires Node.js 22.15 or newer, started without a dynamic loader or an IPC channel',
     )
   }
 }
@@ -142,8 +142,8 @@ async function saveForNextStart(
   value: unknown,
 ) {
   if (sources.get(key) === 'env') {
-    throw new DpsError('FAILED_PRECONDITION', `the environment of the node sets ${key}`, {
-      hint: `change or remove ${envNameOf(key)}, and restart the node`,
+    throw new DpsError('FAILED_PRECONDITION', `${key} is set by an environment variable`, {
+      hint: `change or remove ${envNameOf(key)}, then restart the node`,
     })
   }
   await saveSetting(settings.dataDir, key, value)
@@ -156,7 +156,9 @@ async function saveForNextStart(
 async function keepLan(context: CommandContext): Promise<void> {
   const { dataDir, api } = context.settings
   await saveSetting(dataDir, 'api.lan', api.lan).catch(({ message }: Error) =>
-    context.note(`warning: --${api.lan ? '' : 'no-'}lan counts only for this start: ${message}`),
+    context.note(
+      `warning: --${api.lan ? '' : 'no-'}lan could not be saved, so it applies only until the node stops: ${message}`,
+    ),
   )
 }
 
@@ -183,16 +185,16 @@ async function announceReady(context: CommandContext, node: DpsNode): Promise<vo
   // Print a login code only on a terminal, because piped output may end up in a log file.
   const drive = out.isTTY ? node.createLogin() : settings.api.publicUrl || node.api.url
   const next = [
-    ['web', 'open the drive in a browser, logged in'],
+    ['web', 'open the drive in a browser and log in'],
     remote === undefined
-      ? ['web --lan', 'open it to the other devices in your network']
+      ? ['web --lan', 'open it to other devices on your network']
       : remote.isLan && [
           'web --no-lan',
-          'close it to your network; until then, each start opens it',
+          'close it to your network; otherwise it stays open after restarts',
         ],
     ['put FILE', 'store a file'],
     ...(mode === 'local_only' ? [] : [['cluster invite', 'add another machine to the drive']]),
-    ['--help', 'see what else there is'],
+    ['--help', 'see more commands'],
   ]
     .filter((row) => row !== false)
     .map(([words, what]) => [`  ${commandIn(form, words!)}`, `# ${what}`])
@@ -203,7 +205,7 @@ async function announceReady(context: CommandContext, node: DpsNode): Promise<vo
   if (bootstrap !== undefined) {
     const where = needsClone(form) ? ' in their clone' : ''
     lines.push(
-      `To fetch what you publish, without joining your drive, others start${where} with:`,
+      `To fetch files you publish without joining your drive, others can run this${where}:`,
       `  ${form.program} --bootstrap ${bootstrap}`,
       '',
     )
@@ -243,7 +245,7 @@ export function bootstrapAddress(addrs: readonly string[]): string | undefined {
  */
 export function checkMode({ node: { mode, zone } }: Settings): void {
   if (mode !== 'cloud' || zone !== '') return
-  throw new DpsError('FAILED_PRECONDITION', 'the mode cloud needs the zone of this machine', {
+  throw new DpsError('FAILED_PRECONDITION', 'cloud mode requires a zone for this machine', {
     hint: 'set it with: dps-node config set node.zone ZONE',
   })
 }

@@ -125,9 +125,9 @@ function publicPathsJson({ publicPaths }: StatusResponse) {
 function publicPathLines({ publicPaths }: StatusResponse): string[] {
   const { paths = [], hasMore, hasRemoved } = publicPaths ?? {}
   return [
-    ...paths.map((path) => `${shown(path)}: anybody may read it, by its policy`),
-    ...(hasMore ? [`more paths than these ${paths.length}`] : []),
-    ...(hasRemoved ? ['the public files of removed folders, until they are deleted for good'] : []),
+    ...paths.map((path) => `${shown(path)}: its policy lets anyone read it`),
+    ...(hasMore ? [`only the first ${paths.length} paths are listed`] : []),
+    ...(hasRemoved ? ['public files in removed folders, until they are permanently deleted'] : []),
   ]
 }
 
@@ -152,7 +152,7 @@ const SPACE_PARTS = [
   ['cacheBytes', 'cache'],
   ['garbageBytes', 'garbage'],
   ['metadataBytes', 'metadata'],
-  ['ballastBytes', 'ballast for a full disk'],
+  ['ballastBytes', 'reserve for a full disk'],
 ] as const
 
 function spaceJson(space: SpaceUse) {
@@ -224,7 +224,7 @@ function statusScreen(context: CommandContext, answer: StatusResponse): void {
   for (const vault of answer.vaults) row('Vault', summaryText(vault))
   for (const line of publicPathLines(answer)) row('Public', line)
   for (const bucket of answer.publicBuckets) {
-    row('Public', `${shown(bucket.path)}: anybody may ${rightsOf(bucket)}`)
+    row('Public', `${shown(bucket.path)}: anyone can ${rightsOf(bucket)}`)
   }
   if (providing !== undefined && answer.online && context.verbose) {
     const left = grouped(providing.waiting)
@@ -247,10 +247,10 @@ function statusScreen(context: CommandContext, answer: StatusResponse): void {
 function clusterLine({ peerId, online, cluster }: StatusResponse): string {
   const leader = cluster?.leader ?? ''
   const leads =
-    leader === peerId ? ', this node leads' : `, leader ${leader === '' ? 'none' : leader}`
+    leader === peerId ? ', this node is the leader' : `, leader ${leader === '' ? 'none' : leader}`
   const led = online ? leads : ''
   // A node that is alone in its cluster reports no cluster id.
-  if (cluster === undefined || cluster.id === '') return `of one${led}`
+  if (cluster === undefined || cluster.id === '') return `single node${led}`
   return `${cluster.id} (${cluster.role})${led}`
 }
 
@@ -287,9 +287,13 @@ export async function stopNode(context: CommandContext): Promise<boolean> {
   const deadline = performance.now() + STOP_WAIT_MS
   while (!isDown(dataDir, found)) {
     if (performance.now() > deadline) {
-      throw new DpsError('DEADLINE_EXCEEDED', `the node (process ${found.pid}) does not end`, {
-        hint: `end it with: kill ${found.pid}`,
-      })
+      throw new DpsError(
+        'DEADLINE_EXCEEDED',
+        `the node (process ${found.pid}) did not stop in time`,
+        {
+          hint: `terminate it with: kill ${found.pid}`,
+        },
+      )
     }
     await delay(STOP_POLL_MS, { signal })
   }

@@ -75,7 +75,7 @@ export const swarmAddrs: CliCommand = async (context) => {
       for (const addr of addrs) context.line(`  ${addr}`)
     }
   }
-  if (known.length === 0 && !context.json) context.note('no peers are known')
+  if (known.length === 0 && !context.json) context.note('no known peers')
 }
 
 /** Implements `swarm connect`: connects to the peer at a multiaddr. */
@@ -154,14 +154,14 @@ export const ping: CliCommand = async (context, [peer], options) => {
   if (times.length === 0) {
     throw new DpsError(
       'UNAVAILABLE',
-      `no answer from ${shown(String(peer))}: ${lastError || 'none'}`,
+      `no response from ${shown(String(peer))}: ${lastError || 'none'}`,
     )
   }
   if (!context.json) {
     const sorted = [...times].sort((a, b) => a - b)
     const average = times.reduce((sum, time) => sum + time, 0) / times.length
     context.line(
-      `${sent} sent, ${times.length} answered; ` +
+      `${sent} sent, ${times.length} received; ` +
         `min ${sorted[0]!.toFixed(2)}, average ${average.toFixed(2)}, max ${sorted.at(-1)!.toFixed(2)} ms`,
     )
   }

@@ -29,7 +29,7 @@ export const web: CliCommand = async (context, _args, options) => {
     : client.access.setLan({ isOn: lan }, { signal }))
   if (lan === false) {
     if (context.json) context.value({ event: 'closed' })
-    else context.line('the drive is closed to the local network')
+    else context.line('the drive is now closed to the local network')
     return
   }
   const call = childController(signal)
@@ -44,13 +44,15 @@ export const web: CliCommand = async (context, _args, options) => {
     } else if (lan || !hasDesktop(context)) {
       if (!lan) context.line(url)
       if (address.url === '') {
-        context.note('note: it works only on this machine; for others, use: dps-node web --lan')
+        context.note(
+          'note: this link works only on this machine; for other devices, run: dps-node web --lan',
+        )
       } else if (lan || !address.isPublicUrl) {
         const hash = async () => new URL((await login()).url).hash
         for (const line of await linesForOthers(context, address, hash)) context.line(line)
       }
     } else if (!(await openBrowser(context, url, used()))) {
-      context.note('note: no browser has opened the web app. Open this address:')
+      context.note("note: the web app didn't open in a browser. Open this link yourself:")
       context.line(url)
     }
   } finally {

@@ -130,7 +130,7 @@ export class Output {
       if (!READER_GONE_CODES.includes(error.code ?? '')) {
         if (!this.isEssential) return this.#wake?.()
         const { code, message } = toDpsError(error)
-        const what = `the output cannot be written: ${message}`
+        const what = `cannot write the output: ${message}`
         this.failure = new DpsError(code, what, { cause: error, exitCode: 1 })
       }
       onClosed(this.failure)

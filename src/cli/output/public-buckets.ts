@@ -20,8 +20,8 @@ export function rightsOf({ read, list, upload, remove, hasPublicObjects }: Publi
   const rights = Object.entries({ read, list, upload, delete: remove })
     .filter(([, patterns]) => patterns.length > 0)
     .map(([verb, patterns]) => `${verb} ${patterns.includes('*') ? 'everything' : some(patterns)}`)
-  if (hasPublicObjects && !read.includes('*')) rights.push('read objects with the ACL public-read')
-  return rights.join('; ') || 'use no objects'
+  if (hasPublicObjects && !read.includes('*')) rights.push('read objects with the public-read ACL')
+  return rights.join('; ') || 'access no objects'
 }
 
 function some(patterns: readonly string[]): string {

@@ -11,22 +11,22 @@ export const repeated = (value: string, previous: string[] = []) => [...previous
 
 /** Registers the access control commands: `user`, `token`, `share`, `quota` and `audit`. */
 export function addAccessCommands({ program, act, leaf, group }: Build): void {
-  const user = group('user', 'the people who may use the drive', 'user ls')
+  const user = group('user', 'manage the users of the drive', 'user ls')
   const users = async () => await import('../access/users.js')
   const role = () =>
     new Option(
       '--role <role>',
-      'reader: reads files; writer: also changes them; admin: also manages people and nodes',
+      'reader: can read files; writer: can also change them; admin: can also manage users and machines',
     ).choices(ROLES)
   const readPath = () =>
     new Option(
       '--read-path <path>',
-      'a folder that the user may read but not change; may be repeated',
+      'a folder that the user can read but not change; may be repeated',
     ).argParser((value, previous: string[] | false) => repeated(value, previous || []))
   const userQuota = () =>
     new Option(
       '--quota <size>',
-      'the most that all files in the writable folder of the user may have; 0: no limit',
+      "maximum total size of the files in the user's writable folder; 0 means no limit",
     ).argParser(sizeArgument('--quota'))
   act(
     leaf(user, 'ls', 'list the users with their roles, folders and quotas', 'user ls'),
@@ -36,13 +36,13 @@ export function addAccessCommands({ program, act, leaf, group }: Build): void {
     leaf(
       user,
       'add <name>',
-      'create a user, who logs in to the web app with a password; prints a new one',
+      'create a user and print a generated password for the web app',
       'user add mira --read-path /photos',
     )
       .addOption(role().default('writer'))
       .option(
         '--path <path>',
-        'a folder that the user may use; may be repeated; / is everything (default: /NAME, or / for an admin)',
+        'a folder that the user can access; may be repeated; / is the whole drive (default: /NAME, or / for an admin)',
         repeated,
       )
       .addOption(readPath())
@@ -54,73 +54,95 @@ export function addAccessCommands({ program, act, leaf, group }: Build): void {
     leaf(
       user,
       'set <name>',
-      'change the role, the folders, the quota or the password of a user',
+      "change a user's role, folders, quota or password",
       'user set mira --role reader',
     )
       .addOption(role())
       .option(
         '--path <path>',
-        'a folder that the user may use; may be repeated; / is everything',
+        'a folder that the user can access; may be repeated; / is the whole drive',
         repeated,
       )
       .addOption(readPath())
-      .option('--no-read-path', 'empty that list; a folder inside a writable one becomes writable')
+      .option(
+        '--no-read-path',
+        'clear the read-only folders; any inside a writable folder become writable',
+      )
       .addOption(userQuota())
-      .option('--new-password', 'print a new password; the user must log in again everywhere')
+      .option(
+        '--new-password',
+        'generate and print a new password; the user must log in again everywhere',
+      )
       .option('--password-stdin', 'read the new password from stdin')
-      .option('--end-tokens', 'end all tokens and links of the user, which outlive a new password'),
+      .option(
+        '--end-tokens',
+        "revoke all of the user's tokens and links; a new password alone doesn't",
+      ),
     async () => (await users()).userSet,
   )
   act(
-    leaf(user, 'rm <name>', 'remove a user; sessions and tokens end at once', 'user rm mira'),
+    leaf(
+      user,
+      'rm <name>',
+      'remove a user and immediately revoke their sessions and tokens',
+      'user rm mira',
+    ),
     async () => (await users()).userRemove,
   )
-  const token = group('token', 'what programs log in with', 'token ls')
+  const token = group('token', 'manage access tokens for programs', 'token ls')
   const tokens = async () => await import('../access/tokens.js')
   act(
-    leaf(token, 'ls', 'list the tokens with their rights', 'token ls'),
+    leaf(token, 'ls', 'list the tokens and their permissions', 'token ls'),
     async () => (await tokens()).tokenList,
   )
   act(
     leaf(
       token,
       'create [label]',
-      'print a new token, which has at most your own rights',
+      'create and print a token with at most your own permissions',
       'token create backup --path /backup --ttl 90d',
     )
-      .option('--path <path>', 'only this folder; may be repeated (default: everything)', repeated)
-      .option('--read-only', 'the token can change nothing')
-      .option('--ttl <duration>', 'the token expires after this time', durationArgument('--ttl')),
+      .option(
+        '--path <path>',
+        'limit access to this folder; may be repeated (default: everything)',
+        repeated,
+      )
+      .option('--read-only', 'allow only read access')
+      .option(
+        '--ttl <duration>',
+        'expire the token after this duration',
+        durationArgument('--ttl'),
+      ),
     async () => (await tokens()).tokenCreate,
   )
   act(
-    leaf(token, 'rm <id>', 'remove a token; it stops working at once', 'token rm 3f9c2ab1d0'),
+    leaf(token, 'rm <id>', 'revoke a token immediately', 'token rm 3f9c2ab1d0'),
     async () => (await tokens()).tokenRemove,
   )
   const shares = async () => await import('../access/shares.js')
   const maxSize = () =>
     new Option(
       '--max-size <size>',
-      'guests add at most this much in all; 0: no limit (default: 1GB)',
+      'maximum total size that guests can upload; 0 means no limit (default: 1GB)',
     ).argParser(sizeArgument('--max-size'))
   const maxFiles = () =>
     new Option(
       '--max-files <number>',
-      'guests add at most so many files; 0: no limit (default: 1000)',
+      'maximum number of files that guests can upload; 0 means no limit (default: 1000)',
     ).argParser(wholeNumber('--max-files', 0, 1e9))
   const share = leaf(
     program,
     'share [path]',
-    'print a link with which guests read a folder or file, or add files',
+    'create a link that lets guests view a file or folder, or upload files',
     'share /photos --ttl 7d',
   )
-    .option('--upload', 'guests add files, and see none')
+    .option('--upload', "let guests upload files without seeing the folder's contents")
     .addOption(maxSize())
     .addOption(maxFiles())
-    .option('--new-password', 'guests need a password, which is printed')
+    .option('--new-password', 'protect the link with a generated password, and print it')
     .option(
       '--ttl <duration>',
-      `the link ends after this time, or "never" (default: ${LINK_DAYS}d)`,
+      `expire the link after this duration, or "never" (default: ${LINK_DAYS}d)`,
       (text) => (text === 'never' ? 0 : durationArgument('--ttl')(text)),
     )
   act(share, async () => (await shares()).share)
@@ -129,7 +151,7 @@ export function addAccessCommands({ program, act, leaf, group }: Build): void {
     leaf(
       share,
       'set <id>',
-      'change how much guests may add with a link',
+      'change the upload limits of a link',
       'share set 3f9c2ab1d0 --max-size 10GB',
     )
       .addOption(maxSize())
@@ -142,26 +164,26 @@ export function addAccessCommands({ program, act, leaf, group }: Build): void {
     async () => (await shares()).shareSet,
   )
   act(
-    leaf(share, 'rm <id>', 'remove a link; it ends at once', 'share rm 3f9c2ab1d0'),
+    leaf(share, 'rm <id>', 'revoke a link immediately', 'share rm 3f9c2ab1d0'),
     async () => (await shares()).shareRemove,
   )
-  const quota = group('quota', 'how large folders may become', 'quota ls')
+  const quota = group('quota', 'limit the size of folders', 'quota ls')
   const quotas = async () => await import('../namespace/quotas.js')
   act(
-    leaf(quota, 'ls', 'list the folders with a quota, and what they use of it', 'quota ls'),
+    leaf(quota, 'ls', 'list the folders that have a quota, and their usage', 'quota ls'),
     async () => (await quotas()).quotaList,
   )
   act(
     leaf(
       quota,
       'set <path> <size>',
-      'refuse new files when the folder has this size, with everything below it',
+      'limit the total size of a folder, including its subfolders',
       'quota set /photos 100GiB',
     ).addOption(versionOption('<path>')),
     async () => (await quotas()).quotaSet,
   )
   act(
-    leaf(quota, 'rm <path>', 'let a folder grow without a limit', 'quota rm /photos').addOption(
+    leaf(quota, 'rm <path>', "remove a folder's quota", 'quota rm /photos').addOption(
       versionOption('<path>'),
     ),
     async () => (await quotas()).quotaRemove,
@@ -170,7 +192,7 @@ export function addAccessCommands({ program, act, leaf, group }: Build): void {
     leaf(
       quota,
       'cancel-uploads <path>',
-      'end the unfinished uploads that count for a quota',
+      'cancel the unfinished uploads that count towards a quota',
       'quota cancel-uploads /photos',
     ),
     async () => (await quotas()).quotaCancelUploads,
@@ -179,22 +201,22 @@ export function addAccessCommands({ program, act, leaf, group }: Build): void {
     leaf(
       program,
       'audit',
-      'show who has changed rights and members, and what else this node has done or refused',
+      'show the audit log: changes to permissions and members, and other requests that this node handled or denied',
       'audit --user mira --since 7d',
     )
       .option(
         '-n, --count <count>',
-        'show so many, the newest',
+        'number of most recent entries to show',
         wholeNumber('--count', 1, 1000),
         50,
       )
-      .option('--since <time>', 'a time, or how long ago: 2026-12-22, "2026-12-22 09:00", 7d')
       .option(
-        '--user <name>',
-        'only what this person did, or a program with a token of this person',
+        '--since <time>',
+        'show only entries since this time: 2026-12-22, "2026-12-22 09:00", 7d',
       )
-      .option('--path <path>', 'only changes of this file or folder, and of what is below it')
-      .option('--refused', 'only refused attempts'),
+      .option('--user <name>', 'show only actions by this user or their tokens')
+      .option('--path <path>', 'show only changes to this file or folder and anything below it')
+      .option('--refused', 'show only denied requests'),
     async () => (await import('../access/audit.js')).audit,
   )
 }

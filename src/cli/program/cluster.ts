@@ -10,7 +10,7 @@ import type { Build } from './build.js'
 export function addClusterCommands({ act, leaf, group }: Build): void {
   const cluster = group(
     'cluster',
-    'join nodes to a cluster, which shares one tree of paths, and manage its members',
+    'join machines into a cluster that shares one drive, and manage its members',
     'cluster invite --uses 2',
   )
   const clusters = async () => await import('../cluster/cluster.js')
@@ -18,7 +18,7 @@ export function addClusterCommands({ act, leaf, group }: Build): void {
     leaf(
       cluster,
       'status',
-      'show the members, who leads, and how far each one is; with --verbose also who votes',
+      'show the members, the leader, and how up to date each member is; --verbose also shows the voters',
       'cluster status',
     ),
     async () => (await clusters()).clusterStatus,
@@ -27,7 +27,7 @@ export function addClusterCommands({ act, leaf, group }: Build): void {
     leaf(
       cluster,
       'invite',
-      'print a token that lets another node join; it is shown only once',
+      'print a token that lets another machine join; it is shown only once',
       'cluster invite --ttl 10m --uses 2',
     )
       .option(
@@ -37,14 +37,14 @@ export function addClusterCommands({ act, leaf, group }: Build): void {
       )
       .option(
         '--uses <n>',
-        'how many nodes may join with it (default: 1)',
+        'how many machines can join with the token (default: 1)',
         wholeNumber('--uses', 1, 1000),
       ),
     async () => (await clusters()).clusterInvite,
   )
   const invitation = group(
     'invitation',
-    'the invitations with which nodes can still join',
+    'list and revoke open invitations',
     'cluster invitation ls',
     cluster,
   )
@@ -56,7 +56,7 @@ export function addClusterCommands({ act, leaf, group }: Build): void {
     leaf(
       invitation,
       'rm <id>',
-      'end an invitation; nodes that have joined with it stay',
+      'revoke an invitation; machines that already joined with it are not affected',
       'cluster invitation rm 3mJr7AoUXx2W',
     ),
     async () => (await clusters()).invitationRemove,
@@ -64,13 +64,13 @@ export function addClusterCommands({ act, leaf, group }: Build): void {
   const join = leaf(
     cluster,
     'join <token>',
-    'join a cluster with its token ("-" reads it from stdin); pins and chunks stay',
+    'join a cluster with an invitation token ("-" reads it from stdin); local pins and chunks are kept',
     'cluster join dpsjoin1…',
   )
   act(
     nodeKindOptions(join).option(
       '--import-under <path>',
-      "import this node's files into this folder of the cluster, without trash and earlier versions",
+      "import this machine's files into the given folder of the drive, without the trash and earlier versions",
     ),
     async () => (await clusters()).clusterJoin,
   )
@@ -78,23 +78,23 @@ export function addClusterCommands({ act, leaf, group }: Build): void {
     leaf(
       cluster,
       'leave',
-      'leave the cluster; the node is a cluster of one again and keeps pins and chunks',
+      'leave the cluster and run as a single node again; local pins and chunks are kept',
       'cluster leave',
     ).option(
       '--force',
-      'leave even if the only copies of files are here, or the cluster has no leader',
+      'leave even if this node has the only copy of some files, or the cluster has no leader',
     ),
     async () => (await clusters()).clusterLeave,
   )
   act(
-    leaf(cluster, 'promote <peer>', 'make a member a voter permanently', 'cluster promote nas'),
+    leaf(cluster, 'promote <peer>', 'permanently make a member a voter', 'cluster promote nas'),
     async () => (await clusters()).clusterPromote,
   )
   act(
     leaf(
       cluster,
       'demote <peer>',
-      'make a member a learner permanently: it gets all changes, but does not vote',
+      'permanently make a member a learner, which receives all changes but does not vote',
       'cluster demote laptop',
     ),
     async () => (await clusters()).clusterDemote,
@@ -104,37 +104,45 @@ export function addClusterCommands({ act, leaf, group }: Build): void {
       leaf(
         cluster,
         'remove <peer>',
-        'remove a member at once, without moving its files first; the usual way is "node remove"',
+        'remove a member immediately, without moving its files first; you normally want "node remove" instead',
         'cluster remove 12D3KooWJ7',
       ),
-    ).option('--force', 'do not ask'),
+    ).option('--force', "don't ask for confirmation"),
     async () => (await clusters()).clusterRemove,
   )
   act(
-    leaf(cluster, 'transfer <peer>', 'make a voter the leader', 'cluster transfer nas'),
+    leaf(
+      cluster,
+      'transfer <peer>',
+      'transfer leadership to another voter',
+      'cluster transfer nas',
+    ),
     async () => (await clusters()).clusterTransfer,
   )
   act(
     leaf(
       cluster,
       'recover',
-      'continue with the data of this node after a majority was lost for good',
+      "recover the cluster from this node's data after permanently losing a majority of its voters",
       'cluster recover --force',
-    ).option('--force', 'recover; without this option, only check and show what would happen'),
+    ).option(
+      '--force',
+      'perform the recovery; without this option, only check and show what would happen',
+    ),
     async () => (await clusters()).clusterRecover,
   )
   act(
     leaf(
       cluster,
       'restored',
-      'say that the drive was restored from a disk image, so that clients keep their newer files',
+      'declare that the drive was restored from a disk image, so that clients keep their newer files',
       'cluster restored',
     ),
     async () => (await clusters()).clusterRestored,
   )
   const authority = group(
     'authority',
-    'the certificate authority that signs the certificates of the members',
+    "manage the certificate authority that signs the members' certificates",
     'cluster authority show',
     cluster,
   )
@@ -143,7 +151,7 @@ export function addClusterCommands({ act, leaf, group }: Build): void {
     leaf(
       authority,
       'show',
-      'print the name and the fingerprint of the authority, and of former ones',
+      'print the name and fingerprint of the current authority and any previous ones',
       'cluster authority show',
     ),
     async () => (await authorities()).authorityShow,
@@ -152,9 +160,9 @@ export function addClusterCommands({ act, leaf, group }: Build): void {
     leaf(
       authority,
       'replace',
-      'create a new authority; the nodes get new certificates while they run',
+      'create a new authority; the nodes get new certificates without a restart',
       'cluster authority replace',
-    ).option('--force', 'do not ask'),
+    ).option('--force', "don't ask for confirmation"),
     async () => (await authorities()).authorityReplace,
   )
 }

@@ -21,7 +21,7 @@ export function completionFor(program: Command, shell: string): string {
       return fish(nodes)
     default:
       throw usageError(
-        `no completion for ${JSON.stringify(shell)}`,
+        `completion is not available for ${JSON.stringify(shell)}`,
         `accepted: ${SHELLS.join(', ')}`,
       )
   }
@@ -81,7 +81,7 @@ const HELP_FLAG: Flag = {
   names: ['-h', '--help'],
   takesValue: false,
   values: [],
-  doc: 'show usage',
+  doc: 'show help',
 }
 
 function flagOf(option: Option): Flag {

@@ -6,34 +6,35 @@
 import { durationArgument, momentArgument, SettingOption, sizeArgument } from '../options.js'
 import type { Build } from './build.js'
 
-const STALE = 'for a path: ask only this node, which may not know the latest changes'
+const STALE = "read a path from this node's local state, which may be out of date"
 
-const CARE = 'let the cluster keep it on several nodes, for example 3-copies or 4+2'
+const CARE = 'store it across the cluster with this policy, for example 3-copies or 4+2'
 
 const FROM =
-  'for a CID of IPFS: fetch it from this gateway (http://127.0.0.1:8080) or node (/ip4/127.0.0.1/tcp/4001)'
+  'fetch an IPFS CID from this gateway (http://127.0.0.1:8080) or node (/ip4/127.0.0.1/tcp/4001)'
 
-const AT = 'for a path: as it was in a block, at a time (2026-12-22 09:00), or some time ago (2d)'
+const AT =
+  'read a path as it was at a history block, a time (2026-12-22 09:00) or some time ago (2d)'
 
 // Each of these three options makes the command run as a temporary peer.
 const bootstrap = () =>
   new SettingOption(
     '--bootstrap <multiaddr>',
     'network.bootstrap',
-    'be a temporary peer, and connect to this one; may be repeated',
+    'run as a temporary peer and connect to this address; may be repeated',
   )
 const listen = () =>
   new SettingOption(
     '--listen <multiaddr>',
     'network.listen',
-    'be a temporary peer on this address, for example to pass a firewall',
+    'run as a temporary peer listening on this address, for example to get through a firewall',
     { showsDefault: false },
   )
 const noMdns = () =>
   new SettingOption(
     '--no-mdns',
     'network.mdns',
-    "be a temporary peer that doesn't search the local network",
+    'run as a temporary peer without discovering peers on the local network',
   )
 
 /**
@@ -45,11 +46,11 @@ export function addContentCommands({ program, act, leaf, group }: Build): void {
     leaf(
       program,
       'publish <path...>',
-      'offer files and folders to others, and print a ticket; "-" is stdin',
+      'make files and folders available to others, and print a ticket; "-" reads stdin',
       'publish -r photos --name holiday',
     )
       .option('-r, --recursive', 'publish folders and everything in them')
-      .option('--hidden', 'with -r, also publish entries whose names begin with a dot')
+      .option('--hidden', 'with -r, also publish files and folders whose names start with a dot')
       .option('-q, --quiet', 'print only CIDs')
       .option('-Q, --quieter', 'print only the CID of the last file or folder')
       .option('--only-hash', 'compute CIDs without storing anything')
@@ -58,40 +59,55 @@ export function addContentCommands({ program, act, leaf, group }: Build): void {
         new SettingOption(
           '--chunk-size <size>',
           'publish.chunk_size',
-          'chunk size, 64KiB to 4MiB, or auto',
+          'chunk size, from 64KiB to 4MiB, or auto',
         ),
       )
-      .addOption(new SettingOption('--chunker <kind>', 'publish.chunker', 'fixed or fastcdc'))
+      .addOption(
+        new SettingOption(
+          '--chunker <kind>',
+          'publish.chunker',
+          'chunking algorithm: fixed or fastcdc',
+        ),
+      )
       .addOption(
         new SettingOption('--replicate <n>', 'publish.replicate', 'also copy to this many peers'),
       )
-      .addOption(new SettingOption('--ttl <duration>', 'publish.ttl', 'unpin after this time'))
-      .addOption(new SettingOption('--no-pin', 'publish.pin', "don't pin; gc may delete it"))
+      .addOption(new SettingOption('--ttl <duration>', 'publish.ttl', 'unpin after this duration'))
+      .addOption(
+        new SettingOption('--no-pin', 'publish.pin', "don't pin the content, so gc may delete it"),
+      )
       .option('--policy <name>', CARE)
-      .option('--name <name>', 'name in the ticket and of the pin (default: the file name)')
-      .option('--ipfs', 'also offer it to programs that speak IPFS, and print its CID there')
-      .option('--serve', 'be a temporary peer: store nothing, and serve until Ctrl-C')
+      .option('--name <name>', 'name for the ticket and the pin (default: the file name)')
+      .option('--ipfs', 'also serve it to IPFS clients, and print its IPFS CID')
+      .option(
+        '--serve',
+        'run as a temporary peer that stores nothing and serves the files until Ctrl-C',
+      )
       .addOption(bootstrap())
       .addOption(listen())
       .addOption(noMdns()),
     async () => (await import('../content/publish.js')).publish,
   )
   const maxEntries = () =>
-    new SettingOption('--max-entries <n>', 'get.max_entries', 'refuse folders with more entries')
+    new SettingOption(
+      '--max-entries <n>',
+      'get.max_entries',
+      'reject folders with more entries than this',
+    )
   const timeout = () =>
     new SettingOption(
       '--timeout <duration>',
       'get.timeout',
-      'fail after this time without an answer',
+      'fail if there is no response for this long',
     )
   act(
     leaf(
       program,
       'get <ticket|cid|path>',
-      'save a file or folder here; continues an interrupted get',
+      'download a file or folder, resuming if it was interrupted',
       'get zDMZof1m… -o photos',
     )
-      .option('-o, --output <out>', 'where to write (default: the name or the CID; "-" is stdout)')
+      .option('-o, --output <out>', 'output path (default: the name or the CID; "-" is stdout)')
       .option('--force', 'overwrite existing files')
       .option('--from <address>', FROM)
       .addOption(maxEntries())
@@ -110,7 +126,7 @@ export function addContentCommands({ program, act, leaf, group }: Build): void {
       "write a file's bytes to stdout",
       'cat zDMZof1m… --offset 1MiB --length 64KiB',
     )
-      .option('--offset <n>', 'start at this byte (default: 0)', sizeArgument('--offset'))
+      .option('--offset <n>', 'start at this byte offset (default: 0)', sizeArgument('--offset'))
       .option('--length <n>', 'stop after this many bytes', sizeArgument('--length'))
       .option('--from <address>', FROM)
       .option('--at <block|time>', AT, momentArgument)
@@ -126,10 +142,10 @@ export function addContentCommands({ program, act, leaf, group }: Build): void {
     leaf(
       program,
       'ls [cid|path]',
-      'list a folder (default: /, the root of the cluster)',
+      'list a folder (default: /, the root of the drive)',
       'ls /photos -l',
     )
-      .option('-l, --long', 'also show kind and size')
+      .option('-l, --long', 'also show type and size')
       .option('--at <block|time>', AT, momentArgument)
       .option('--stale', STALE)
       .addOption(timeout()),
@@ -139,10 +155,13 @@ export function addContentCommands({ program, act, leaf, group }: Build): void {
     leaf(
       program,
       'stat <cid|path>',
-      'show size, chunks, sha256 and where the copies are',
+      "show a file's size, chunks and SHA-256, and where its copies are",
       'stat zDMZof1m… --json',
     )
-      .option('--chunks', 'list each chunk of a file: number, CID, size and the nodes that have it')
+      .option(
+        '--chunks',
+        'list each chunk of a file with its number, CID, size and the nodes that store it',
+      )
       .option('--at <block|time>', AT, momentArgument)
       .option('--stale', STALE)
       .addOption(timeout()),
@@ -152,7 +171,7 @@ export function addContentCommands({ program, act, leaf, group }: Build): void {
     leaf(
       program,
       'du [cid|path]',
-      'show the sizes of the folders in a folder (default: /)',
+      'show the size of each subfolder of a folder (default: /)',
       'du /photos',
     )
       .option('--stale', STALE)
@@ -164,7 +183,7 @@ export function addContentCommands({ program, act, leaf, group }: Build): void {
     leaf(
       pin,
       'add <cid|path...>',
-      'fetch content and keep it; a folder of the cluster also with what is added later',
+      'fetch content and keep it on this node; for a folder in the drive, this includes files added later',
       'pin add /photos',
     )
       .option('--policy <name>', CARE)
@@ -172,46 +191,48 @@ export function addContentCommands({ program, act, leaf, group }: Build): void {
       .addOption(maxEntries())
       .option(
         '--ttl <duration>',
-        'unpin after this time (default: never)',
+        'unpin after this duration (default: never)',
         durationArgument('--ttl'),
       )
       .addOption(timeout()),
     async () => (await contents()).pinAdd,
   )
   act(
-    leaf(pin, 'rm <cid|path...>', 'unpin content; gc may delete it then', 'pin rm zDMZof1m…'),
+    leaf(pin, 'rm <cid|path...>', 'unpin content, so that gc may delete it', 'pin rm zDMZof1m…'),
     async () => (await contents()).pinRemove,
   )
   act(
-    leaf(pin, 'ls [cid]', 'list pins, for example what this node has published', 'pin ls').option(
-      '-l, --long',
-      'also show kind, size and end',
-    ),
+    leaf(
+      pin,
+      'ls [cid]',
+      'list pins, such as the files that this node has published',
+      'pin ls',
+    ).option('-l, --long', 'also show type, size and expiry'),
     async () => (await contents()).pinList,
   )
   act(
-    leaf(program, 'gc', 'free the space of chunks that nothing needs', 'gc --dry-run')
+    leaf(program, 'gc', 'free disk space by deleting unused chunks', 'gc --dry-run')
       .option('--dry-run', 'only show what would be freed')
-      .option('--all', 'also free what interrupted gets and publishes need to continue')
-      .option('--former', 'also free files of clusters that this node has left')
-      .option('--force', 'with --former: do not ask'),
+      .option('--all', 'also delete the data kept for resuming an interrupted get or publish')
+      .option('--former', 'also delete files from clusters that this node has left')
+      .option('--force', "with --former, don't ask for confirmation"),
     async () => (await contents()).gc,
   )
   act(
     leaf(
       program,
       'verify [cid]',
-      'read and check every chunk; exit 3 if something is damaged',
+      'read and check every chunk; exits with 3 if anything is damaged',
       'verify --repair',
     )
       .option(
         '--repair',
-        'fetch damaged chunks from other peers; rebuild damaged volumes without their unreadable blocks',
+        'replace damaged chunks with copies from other peers, and rebuild damaged volumes without their unreadable blocks',
       )
-      .option('--force', 'with --repair: give up the files on the missing disks of a pool')
+      .option('--force', "with --repair, give up on the files that were on a pool's missing disks")
       .option(
         '--quick',
-        'ask all nodes of the cluster whether they have their files, without reading them, and repair what is missing',
+        'check that every node in the cluster has its files, without reading them, and repair any that are missing',
       ),
     async () => (await contents()).verify,
   )

@@ -8,23 +8,31 @@ import type { Build } from './build.js'
  * join or leave as one.
  */
 export function addDeviceCommands({ act, leaf, group }: Build): void {
-  const device = group('device', 'computers that use the drive, and are no members', 'device ls')
+  const device = group(
+    'device',
+    'manage computers that use the drive without being cluster members',
+    'device ls',
+  )
   const devices = async () => await import('../device/devices.js')
   const pairing = async () => await import('../node/device-pairing.js')
   act(
     leaf(
       device,
       'invite',
-      'print a code with which one computer becomes a device',
+      'print a code that lets one computer join as a device',
       'device invite --name laptop --path /documents',
     )
       .option('--name <name>', 'name of the device (default: its host name)')
-      .option('--path <path>', 'only this folder; may be repeated (default: everything)', repeated)
-      .option('--read-only', 'the device can change nothing')
-      .option('--user <name>', 'the device belongs to this person, and has at most their rights')
+      .option(
+        '--path <path>',
+        'limit access to this folder; may be repeated (default: everything)',
+        repeated,
+      )
+      .option('--read-only', 'allow only read access')
+      .option('--user <name>', 'assign the device to this user, limiting it to their permissions')
       .option(
         '--ttl <duration>',
-        'the code expires after this time (default: 1h)',
+        'how long the code is valid (default: 1h)',
         durationArgument('--ttl'),
       ),
     async () => (await devices()).deviceInvite,
@@ -33,11 +41,14 @@ export function addDeviceCommands({ act, leaf, group }: Build): void {
     leaf(
       device,
       'join <code>',
-      'make this computer a device of a drive; "-" reads the code from stdin',
+      'connect this computer to a drive as a device; "-" reads the code from stdin',
       'device join dpsdevice1…',
     )
-      .option('--name <name>', 'name of this device (default: as invited, or the host name)')
-      .option('--force', 'also if the node of this computer has files; they stay on the disk'),
+      .option(
+        '--name <name>',
+        'name of this device (default: the name in the invitation, or the host name)',
+      )
+      .option('--force', "join even if this computer's own node has files; they remain on disk"),
     async () => (await pairing()).deviceJoin,
   )
   act(
@@ -48,7 +59,7 @@ export function addDeviceCommands({ act, leaf, group }: Build): void {
     leaf(
       device,
       'rm <device>',
-      'remove a device or an invitation, by name or id; its token ends at once',
+      'remove a device or invitation by name or id, and revoke its access immediately',
       'device rm laptop',
     ),
     async () => (await devices()).deviceRemove,
@@ -57,9 +68,9 @@ export function addDeviceCommands({ act, leaf, group }: Build): void {
     leaf(
       device,
       'leave',
-      'end the token of this device, and stop it; its files stay',
+      'disconnect this device from the drive and stop it; local files are kept',
       'device leave',
-    ).option('--force', 'also if no node answers'),
+    ).option('--force', 'leave even if the drive is unreachable'),
     async () => (await pairing()).deviceLeave,
   )
 }

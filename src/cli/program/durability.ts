@@ -17,13 +17,17 @@ import type { Build } from './build.js'
  */
 export function addDurabilityCommands({ program, act, leaf, group }: Build): void {
   const durability = async () => await import('../cluster/durability.js')
-  const policy = group('policy', 'how files are stored: copies or erasure coding', 'policy ls')
+  const policy = group(
+    'policy',
+    'choose how files are stored: copies or erasure coding',
+    'policy ls',
+  )
   const policies = async () => await import('../cluster/policies.js')
   act(
     leaf(
       policy,
       'ls',
-      'list the policies: copies or an erasure code, how many nodes may fail, and how much the nodes can store with it',
+      'list the policies with their copies or erasure code, the failures they tolerate, and their usable capacity',
       'policy ls',
     ),
     async () => (await policies()).policyList,
@@ -36,18 +40,18 @@ export function addDurabilityCommands({ program, act, leaf, group }: Build): voi
     leaf(
       policy,
       'set <name>',
-      'create or change a policy; files that have it already are then stored in the new way',
+      'create or change a policy; files that already use it are converted',
       'policy set photos --erasure 4+2',
     )
       .option('--replicas <n>', 'the number of copies', wholeNumber('--replicas', 1, 9))
       .option(
         '--erasure <k+m>',
-        'an erasure code from 2+1 to 16+4: any M of K+M nodes may fail',
+        'an erasure code from 2+1 to 16+4, which tolerates the loss of any M of K+M nodes',
         erasureArgument,
       )
       .option(
         '--min-copies <n>',
-        "a put fails if it can't make so many copies (default: it makes 2 if it can)",
+        "fail a write if it can't make this many copies (default: make 2 if possible)",
         wholeNumber('--min-copies', 1, 9),
       )
       .option(
@@ -57,28 +61,28 @@ export function addDurabilityCommands({ program, act, leaf, group }: Build): voi
       )
       .option(
         '--cold-after <duration>',
-        'keep files that nobody has read for this long only in a vault',
+        'move files to cold storage in a vault when they have not been read for this long',
         durationArgument('--cold-after'),
       )
-      .option('--vault <name>', 'the vault for cold files')
+      .option('--vault <name>', 'the vault to use for cold storage')
       .option('--keep-local', 'never move the files to the overflow vault')
-      .option('--announce', 'announce the files to the swarm: everybody may read them'),
+      .option('--announce', 'announce the files to the swarm, so that anyone can read them'),
     async () => (await policies()).policySet,
   )
   act(
     leaf(
       policy,
       'apply <path> <name>',
-      'set the policy of a file, or of a folder and everything below it without a policy of its own; "default" is the policy of the folder above',
+      'set the policy of a file, or of a folder and everything in it that has no policy of its own; "default" inherits from the parent folder',
       'policy apply /photos 4+2',
     ).addOption(versionOption('<path>')),
     async () => (await policies()).policyApply,
   )
   act(
-    leaf(policy, 'rm <name>', 'remove a policy that no file has', 'policy rm photos'),
+    leaf(policy, 'rm <name>', 'remove a policy that no file uses', 'policy rm photos'),
     async () => (await policies()).policyRemove,
   )
-  const node = group('node', 'the nodes that keep the files of the cluster', 'node ls')
+  const node = group('node', "manage the nodes that store the cluster's files", 'node ls')
   act(
     leaf(node, 'ls', 'list the nodes with their disk space', 'node ls'),
     async () => (await durability()).nodeList,
@@ -87,13 +91,13 @@ export function addDurabilityCommands({ program, act, leaf, group }: Build): voi
     leaf(
       node,
       'drain <node>',
-      'move the files of the cluster from a node to others, and wait until nothing is left; it gets no new ones',
+      "move the cluster's files off a node and wait until it is empty; it receives no new files",
       'node drain nas',
     ),
     async () => (await durability()).nodeDrain,
   )
   act(
-    leaf(node, 'undrain <node>', 'let a drained node get files again', 'node undrain nas'),
+    leaf(node, 'undrain <node>', 'let a drained node store files again', 'node undrain nas'),
     async () => (await durability()).nodeUndrain,
   )
   act(
@@ -101,24 +105,30 @@ export function addDurabilityCommands({ program, act, leaf, group }: Build): voi
       leaf(
         node,
         'remove <node>',
-        'the way to remove a machine, running or dead: copies its files to the others first',
+        'safely remove a running or dead machine, first copying its files to the others',
         'node remove nas',
       ),
-    ).option('--force', 'do not ask, also if files that only this node has cannot be moved'),
+    ).option(
+      '--force',
+      "don't ask for confirmation, even if files that exist only on this node can't be moved",
+    ),
     async () => (await durability()).nodeRemove,
   )
   act(
     leaf(
       node,
       'what-if [node...]',
-      'show what would happen if these nodes failed at the same time; nothing really happens',
+      'simulate what would happen if these nodes failed at the same time',
       'node what-if nas',
     )
-      .option('--zone <zone>', 'all nodes of this zone fail')
-      .option('--disk <id>', 'this disk fails (an id from "disk ls", or its beginning)')
+      .option('--zone <zone>', 'simulate the failure of every node in this zone')
+      .option(
+        '--disk <id>',
+        'simulate the failure of this disk (an id from "disk ls", or a prefix of one)',
+      )
       .option(
         '--add <size>',
-        'instead, show how much room another disk in the named node would bring, or a new node of this size',
+        'instead, show how much capacity a disk of this size would add, in the given node or as a new node',
         sizeArgument('--add'),
       ),
     async () => (await import('../cluster/what-if.js')).nodeWhatIf,
@@ -127,11 +137,11 @@ export function addDurabilityCommands({ program, act, leaf, group }: Build): voi
     leaf(
       node,
       'drill <node>',
-      'let a node act as if it had failed, for a short time; refused while this is dangerous',
+      'make a node act as if it had failed, for a short time; refused if that would be unsafe',
       'node drill nas --for 5m',
     ).option(
       '--for <duration>',
-      'it comes back after this time, at most 10m (default: 2m)',
+      'how long the drill lasts, at most 10m (default: 2m)',
       durationArgument('--for'),
     ),
     async () => (await import('../cluster/what-if.js')).nodeDrill,
@@ -139,26 +149,26 @@ export function addDurabilityCommands({ program, act, leaf, group }: Build): voi
   const set = leaf(
     node,
     'set <node>',
-    'change what the cluster uses a node for, its name, its zone, or the space for files on it',
+    "change a node's role, name, zone or storage limit",
     'node set laptop --part-time',
   )
   act(
     nodeKindOptions(set)
       .option(
         '--zone <zone>',
-        'failure zone (rack, building, site); "" for the one in its settings',
+        'failure zone (rack, building, site); "" reverts to the zone in its settings',
       )
-      .option('--name <name>', 'name of the node; "" for the one in its settings'),
+      .option('--name <name>', 'name of the node; "" reverts to the name in its settings'),
     async () => (await durability()).nodeSet,
   )
   const scrubs = async () => await import('../cluster/scrub.js')
   const scrub = group(
     'scrub',
-    'the regular check of all chunks on this node for bit rot',
+    "manage the periodic check of this node's chunks for bit rot",
     'scrub status',
   )
   act(
-    leaf(scrub, 'status', 'show how far the check is, and what it has found', 'scrub status'),
+    leaf(scrub, 'status', 'show the progress and findings of the scrub', 'scrub status'),
     async () => (await scrubs()).scrubStatus,
   )
   act(
@@ -171,28 +181,28 @@ export function addDurabilityCommands({ program, act, leaf, group }: Build): voi
     async () => (await scrubs()).scrubRun,
   )
   act(
-    leaf(scrub, 'pause', 'read nothing in the background until "scrub resume"', 'scrub pause'),
+    leaf(scrub, 'pause', 'pause the background scrub until "scrub resume"', 'scrub pause'),
     async () => (await scrubs()).scrubPause,
   )
   act(
-    leaf(scrub, 'resume', 'continue the check where it was paused', 'scrub resume'),
+    leaf(scrub, 'resume', 'resume the scrub where it was paused', 'scrub resume'),
     async () => (await scrubs()).scrubResume,
   )
-  const disk = group('disk', 'the disks of this node', 'disk ls')
+  const disk = group('disk', "manage this node's disks", 'disk ls')
   const disks = async () => await import('../cluster/disks.js')
   act(
-    leaf(disk, 'ls', 'list the disks of this node with their space', 'disk ls'),
+    leaf(disk, 'ls', "list this node's disks and their usage", 'disk ls'),
     async () => (await disks()).diskList,
   )
   act(
     leaf(
       disk,
       'add <dir>',
-      'store files in an empty folder on another disk too',
+      'add storage space, using an empty folder on another disk',
       'disk add /mnt/big/dps --capacity 500G',
     ).option(
       '--capacity <size>',
-      'use at most so much of the disk (default: all of it)',
+      'use at most this much of the disk (default: all of it)',
       sizeArgument('--capacity'),
     ),
     async () => (await disks()).diskAdd,
@@ -201,7 +211,7 @@ export function addDurabilityCommands({ program, act, leaf, group }: Build): voi
     leaf(
       disk,
       'protect [dirs...]',
-      'survive the loss of any one disk, with these empty folders and the disks that were added',
+      'protect against the loss of any one disk, using these empty folders and the disks already added',
       'disk protect /mnt/a/dps /mnt/b/dps',
     ),
     async () => (await disks()).diskProtect,
@@ -210,31 +220,27 @@ export function addDurabilityCommands({ program, act, leaf, group }: Build): voi
     leaf(
       disk,
       'restore <dirs...>',
-      'after the system disk was lost: give a fresh installation the drive on these protected disks',
+      'restore the drive from these protected disks onto a fresh installation, after losing the system disk',
       'disk restore /mnt/a/dps /mnt/b/dps',
-    ).option('--force', 'continue even if other disks or machines are missing too'),
+    ).option('--force', 'continue even if other disks or machines are also missing'),
     async () => (await import('../node/restore-disks.js')).diskRestore,
   )
   act(
     leaf(
       disk,
       'retire <disk>',
-      'move everything on a disk to the other disks of this node, and stop using it',
+      "move everything from a disk to this node's other disks, and stop using it",
       'disk retire /mnt/old/dps',
-    ).option('--force', "do not ask if the disk can't be read"),
+    ).option('--force', "don't ask for confirmation if the disk can't be read"),
     async () => (await disks()).diskRetire,
   )
   const balances = async () => await import('../cluster/balance.js')
-  const rebalance = group(
-    'rebalance',
-    'how evenly files are spread over the nodes',
-    'rebalance status',
-  )
+  const rebalance = group('rebalance', 'spread files evenly across the nodes', 'rebalance status')
   act(
     leaf(
       rebalance,
       'status',
-      'show how full the nodes are, and how much still moves to emptier ones',
+      'show how full each node is, and how much data is left to move',
       'rebalance status',
     ),
     async () => (await balances()).balanceStatus,
@@ -243,17 +249,17 @@ export function addDurabilityCommands({ program, act, leaf, group }: Build): voi
     leaf(
       rebalance,
       'run',
-      'move files until all nodes are about equally full; large differences disappear by themselves, slowly',
+      'move files until all nodes are about equally full; large imbalances are also corrected slowly in the background',
       'rebalance run',
     ),
     async () => (await balances()).balanceRun,
   )
-  const repair = group('repair', 'missing copies and lost files', 'repair status')
+  const repair = group('repair', 'check for missing copies and lost files', 'repair status')
   act(
     leaf(
       repair,
       'status',
-      'show how many nodes may fail, and how much must still be copied',
+      'show how many node failures can be tolerated, and how much is left to copy',
       'repair status',
     ),
     async () => (await durability()).repairStatus,
@@ -263,7 +269,7 @@ export function addDurabilityCommands({ program, act, leaf, group }: Build): voi
     leaf(
       repair,
       'ls [path]',
-      "list the files that are lost, that can't be read now, or that have no copy to spare",
+      'list files that are lost, are currently unreadable, or have no redundancy',
       'repair ls /photos',
     ),
     async () => (await lostFiles()).repairList,
@@ -272,18 +278,18 @@ export function addDurabilityCommands({ program, act, leaf, group }: Build): voi
     leaf(
       repair,
       'give-up [path]',
-      'move lost files to the trash; lists them and asks first',
+      'move lost files to the trash, after listing them and asking for confirmation',
       'repair give-up /photos',
     )
-      .option('--unavailable', 'also files whose nodes are away, and may return')
-      .option('--force', "don't ask"),
+      .option('--unavailable', 'include files whose nodes are offline and may still return')
+      .option('--force', "don't ask for confirmation"),
     async () => (await lostFiles()).repairGiveUp,
   )
   act(
     leaf(
       program,
       'salvage <dir...>',
-      'write the files of a cluster from the disks of dead nodes, with no node running; can be repeated',
+      "extract a cluster's files from the disks of dead nodes; needs no running node, and is safe to run again",
       'salvage /mnt/disk-a/.dps /mnt/disk-b/.dps --to rescued',
     ).requiredOption('--to <out>', 'the folder to write to'),
     async () => (await import('../content/salvage.js')).salvage,

@@ -7,16 +7,16 @@ import { isSingleExecutable } from '../../base/index.js'
 import { columns } from '../output/format.js'
 
 const START_HERE = [
-  ['start', 'run the node of this machine, until Ctrl-C'],
+  ['start', 'run dps-node on this machine until Ctrl-C'],
   ['web', 'open your drive in a browser'],
-  ['put <file> [path]', 'store a file in the drive; with -r, a folder'],
-  ['ls [path]', 'list a folder of the drive'],
-  ['get <path|cid>', 'save a file or folder here'],
-  ['sync add <dir> <path>', 'keep a local folder and a folder of the drive equal'],
+  ['put <file> [path]', 'upload a file to the drive, or a folder with -r'],
+  ['ls [path]', 'list a folder in the drive'],
+  ['get <path|cid>', 'download a file or folder'],
+  ['sync add <dir> <path>', 'keep a local folder in sync with the drive'],
   ['undo', 'undo the last change'],
   ['status', 'show whether your files are safe'],
-  ['device invite', 'let a laptop use the drive, and sync with it'],
-  ['cluster invite', 'let another machine join the drive, and keep copies'],
+  ['device invite', 'let a laptop use and sync with the drive'],
+  ['cluster invite', 'let another machine join the drive and store copies'],
 ]
 
 /**
@@ -26,9 +26,11 @@ const START_HERE = [
  */
 export function firstHelp(program: string): string {
   const more = [
-    [`${program} help all`, 'all commands, and the options that they share'],
-    [`${program} help put`, 'the options of one command, with an example'],
-    ...(isSingleExecutable() ? [[`${program} --licenses`, 'the licences of its parts']] : []),
+    [`${program} help all`, 'list all commands and the global options'],
+    [`${program} help put`, "show one command's options and an example"],
+    ...(isSingleExecutable()
+      ? [[`${program} --licenses`, 'show the licences of bundled software']]
+      : []),
   ]
   const indented = (rows: string[][]) => columns(rows).map((line) => `  ${line}`)
   return [

@@ -12,23 +12,23 @@ export function addHistoryCommands({ program, act, leaf, group }: Build): void {
     leaf(
       program,
       'purge <cid|path>',
-      'destroy a file for good, with all its earlier versions; lists them and asks first. The history records only that this happened',
+      'permanently delete a file and all its earlier versions, after listing them and asking for confirmation. The history records only that a purge took place',
       'purge /letters/private.txt',
     )
-      .option('--dry-run', 'only list what would be destroyed')
-      .option('--force', 'do not ask'),
+      .option('--dry-run', 'only list what would be deleted')
+      .option('--force', "don't ask for confirmation"),
     async () => (await import('../cluster/retention.js')).purge,
   )
   const history = group(
     'history',
-    'signed blocks, each of which seals all paths of the cluster at one moment',
+    'work with the version history: signed blocks, each a snapshot of all paths in the drive',
     'history ls',
   )
   const commands = async () => await import('../cluster/history.js')
   const rebuilding = async () => await import('../cluster/rebuild.js')
   const retentionCommands = async () => await import('../cluster/retention.js')
   act(
-    leaf(history, 'ls', 'list the blocks, the newest first', 'history ls -n 10').option(
+    leaf(history, 'ls', 'list the blocks, newest first', 'history ls -n 10').option(
       '-n, --count <count>',
       'stop after this many blocks',
       wholeNumber('--count', 1, 1_000_000_000),
@@ -39,16 +39,19 @@ export function addHistoryCommands({ program, act, leaf, group }: Build): void {
     leaf(
       history,
       'show <height>',
-      'show a block and who signed it; also takes the hash of a block',
+      'show a block, given by height or hash, and who signed it',
       'history show 12',
-    ).option('--qr', 'also a short text and a QR code to print, for "history verify --against"'),
+    ).option(
+      '--qr',
+      'also show a short text and a QR code that you can print and later use with "history verify --against"',
+    ),
     async () => (await commands()).historyShow,
   )
   act(
     leaf(
       history,
       'diff <from> [to]',
-      'list the paths that differ between two blocks or times (default: the newest block)',
+      'list the paths that differ between two blocks or times ([to] defaults to the newest block)',
       'history diff 2d',
     ),
     async () => (await commands()).historyDiff,
@@ -57,11 +60,11 @@ export function addHistoryCommands({ program, act, leaf, group }: Build): void {
     leaf(
       history,
       'verify [file]',
-      'check the blocks, their signatures and the sealed states, on this node or in an exported file. On a node, also whether their files are still there',
+      'verify the blocks, signatures and snapshots on this node or in an exported file. On a node, also check that their files still exist',
       'history verify',
     ).option(
       '--against <text>',
-      'check that the chain contains this block: the text of "history show --qr"',
+      'check that the chain contains this block, given as the text from "history show --qr"',
     ),
     async () => (await commands()).historyVerify,
   )
@@ -69,10 +72,10 @@ export function addHistoryCommands({ program, act, leaf, group }: Build): void {
     leaf(
       history,
       'restore <block> [path]',
-      'bring a path back as it was in a block or at a time (default: everything)',
+      'restore a path to how it was at a block or time (default: the whole drive)',
       'history restore 2d /photos',
     )
-      .option('--to <path>', 'put it there instead')
+      .option('--to <path>', 'restore to this path instead')
       .addOption(versionOption('the target')),
     async () => (await commands()).historyRestore,
   )
@@ -80,7 +83,7 @@ export function addHistoryCommands({ program, act, leaf, group }: Build): void {
     leaf(
       history,
       'export <file>',
-      'write the blocks and sealed states to a file that can be checked anywhere; "-" is stdout. For the contents of files, see "vault"',
+      'export the blocks and snapshots to a file that can be verified anywhere; "-" writes to stdout. To back up file contents, see "vault"',
       'history export history.jsonl',
     ).option('--force', 'overwrite an existing file'),
     async () => (await commands()).historyExport,
@@ -91,20 +94,25 @@ export function addHistoryCommands({ program, act, leaf, group }: Build): void {
     leaf(
       key,
       'create',
-      'encrypt the history from now on, or replace the key; prints the new key as 24 words',
+      'start encrypting the history, or replace its key; prints the new key as 24 words',
       'history key create',
     ),
     async () => (await keys()).keyCreate,
   )
   act(
-    leaf(key, 'show', 'print the key as 24 words, to write them down', 'history key show'),
+    leaf(
+      key,
+      'show',
+      'print the key as 24 words, so that you can write them down',
+      'history key show',
+    ),
     async () => (await keys()).keyShow,
   )
   act(
     leaf(
       key,
       'add',
-      'give this node a key, to read an encrypted file; reads the words from stdin',
+      'add a key to this node so that it can read an encrypted export; reads the words from stdin',
       'history key add',
     ),
     async () => (await keys()).keyAdd,
@@ -113,14 +121,14 @@ export function addHistoryCommands({ program, act, leaf, group }: Build): void {
     leaf(
       history,
       'find <cid|path>',
-      'list the blocks and paths in which a content existed, or the contents that a path had',
+      'list the blocks and paths that contained a CID, or the CIDs that a path has had',
       'history find /notes.txt',
     ),
     async () => (await retentionCommands()).historyFind,
   )
   const retention = group(
     'retention',
-    'for how long the states of the past are kept',
+    'manage how long history snapshots are kept',
     'history retention show',
     history,
   )
@@ -128,7 +136,7 @@ export function addHistoryCommands({ program, act, leaf, group }: Build): void {
     leaf(
       retention,
       'show',
-      'show for how long the states of the past are kept, and whether their files are still there',
+      'show how long history snapshots are kept, and whether their files still exist',
       'history retention show',
     ),
     async () => (await retentionCommands()).retentionShow,
@@ -137,28 +145,31 @@ export function addHistoryCommands({ program, act, leaf, group }: Build): void {
     leaf(
       retention,
       'set',
-      'keep states for another time; what is not given stays as it is',
+      'change how long snapshots are kept; omitted options are left unchanged',
       'history retention set --daily 90d --monthly 520w',
     )
-      .option('--all <duration>', 'keep all states for this long')
-      .option('--hourly <duration>', 'keep the last state of each hour for this long; 0: none')
-      .option('--daily <duration>', 'the same for each day')
-      .option('--weekly <duration>', 'the same for each week')
-      .option('--monthly <duration>', 'the same for each month')
+      .option('--all <duration>', 'keep all snapshots for this long')
+      .option(
+        '--hourly <duration>',
+        'keep the last snapshot of each hour for this long; 0 keeps none',
+      )
+      .option('--daily <duration>', 'keep the last snapshot of each day for this long')
+      .option('--weekly <duration>', 'keep the last snapshot of each week for this long')
+      .option('--monthly <duration>', 'keep the last snapshot of each month for this long')
       .option(
         '--lock <duration>',
-        'for this long nobody can delete these states and their files. A lock can never be shortened or removed',
+        'prevent anyone from deleting these snapshots and their files for this long. A lock can never be shortened or removed',
       )
-      .option('--force', 'do not ask if kept states end because of it'),
+      .option('--force', "don't ask for confirmation if this would delete existing snapshots"),
     async () => (await retentionCommands()).retentionSet,
   )
   act(
     leaf(
       history,
       'import <file>',
-      'add the files of an exported history to this cluster; existing files stay',
+      'add the files from an exported history to this cluster; existing files are kept',
       'history import history.jsonl --to /old',
-    ).option('--to <path>', 'the folder for the files (default: /)'),
+    ).option('--to <path>', 'the folder to import into (default: /)'),
     async () => (await rebuilding()).historyImport,
   )
   act(
@@ -174,7 +185,7 @@ export function addHistoryCommands({ program, act, leaf, group }: Build): void {
     leaf(
       history,
       'seal',
-      'make a block now, without waiting for the next one (history.interval)',
+      'create a block now instead of waiting for the next one (see history.interval)',
       'history seal',
     ),
     async () => (await commands()).historySeal,

@@ -8,10 +8,10 @@ import type { Build } from './build.js'
  */
 export function addLocalCommands({ program, act, leaf, group }: Build): void {
   act(
-    leaf(program, 'web', 'open the web app in a browser, logged in', 'web')
-      .option('--print', 'only print the address; it works once')
-      .option('--lan', 'open the drive to the local network, from now on; prints a QR code')
-      .option('--no-lan', 'close it again'),
+    leaf(program, 'web', 'open the web app in a browser and log in', 'web')
+      .option('--print', 'print a single-use login link instead of opening a browser')
+      .option('--lan', 'allow access from the local network from now on, and print a QR code')
+      .option('--no-lan', 'turn off access from the local network'),
     async () => (await import('../node/web.js')).web,
   )
   const mounts = async () => await import('../node/mount.js')
@@ -19,48 +19,55 @@ export function addLocalCommands({ program, act, leaf, group }: Build): void {
     leaf(
       program,
       'mount [folder]',
-      'show the files of the cluster in a local folder (Linux, FUSE); "ls" lists the mounts',
+      'mount the drive as a local folder (Linux, FUSE); "mount ls" lists the mounts',
       'mount /mnt/dps',
     )
-      .option('--path <path>', 'show only this folder of the cluster (default: /)')
-      .option('--read-only', 'refuse all changes')
-      .option('--at <moment>', 'show the files as they were: a block, or a time', momentArgument)
-      .option('--allow-other', 'other users of this machine may use it too; checks permissions')
+      .option('--path <path>', 'mount only this folder of the drive (default: /)')
+      .option('--read-only', 'mount read-only')
+      .option(
+        '--at <moment>',
+        'show the files as they were at a history block or time',
+        momentArgument,
+      )
+      .option(
+        '--allow-other',
+        'let other users of this machine access the mount, subject to file permissions',
+      )
       .option(
         '--cache <size>',
-        'memory for parts of files (default: 256MiB)',
+        'size of the in-memory file cache (default: 256MiB)',
         sizeArgument('--cache'),
       )
       .option(
         '--consistency <kind>',
-        'close: see what others have closed; strict: ask the cluster at each access (default: close)',
+        'close: changes by others appear once they close the file; strict: check with the cluster on every access (default: close)',
       )
-      .option('--wait', 'wait for the node, for up to two minutes; for the start of the machine')
+      .option('--wait', 'wait up to two minutes for the node to start; useful at boot')
       .addOption(new Option('--serve <options>').hideHelp()),
     async () => (await mounts()).mount,
   )
   act(
-    leaf(program, 'umount <folder>', 'end a mount', 'umount /mnt/dps').option(
+    leaf(program, 'umount <folder>', 'unmount the drive', 'umount /mnt/dps').option(
       '--lazy',
-      'also while programs use it; their open files stay usable',
+      'unmount even if programs are using it; their open files remain usable',
     ),
     async () => (await mounts()).umount,
   )
   const service = group(
     'service',
-    'start the node or device by itself: with systemd, launchd or the Task Scheduler',
+    'start the node or device automatically, using systemd, launchd or the Task Scheduler',
     'service install',
   )
   const services = async () => await import('../service/service.js')
   const system = [
     '--system',
-    'the service of the whole machine instead of this user; needs Linux and root',
+    'use a system-wide service instead of a per-user one; requires Linux and root',
   ] as const
   act(
     leaf(
       service,
       'install',
-      'start it now, and at every start of this machine (macOS, Windows: at every login)',
+      'install the service and start it now and at every boot (on macOS and Windows, at every login)',
       'service install',
     ).option(...system),
     async () => (await services()).serviceInstall,
@@ -69,7 +76,7 @@ export function addLocalCommands({ program, act, leaf, group }: Build): void {
     leaf(
       service,
       'remove',
-      'stop it, and no longer start it by itself; the data stays',
+      'stop and uninstall the service; your data is kept',
       'service remove',
     ).option(...system),
     async () => (await services()).serviceRemove,
@@ -78,9 +85,9 @@ export function addLocalCommands({ program, act, leaf, group }: Build): void {
     leaf(
       program,
       'demo',
-      'start a cluster on this machine to try things out; Ctrl-C deletes it',
+      'start a temporary cluster on this machine to try things out; Ctrl-C deletes it',
       'demo --nodes 5',
-    ).option('--nodes <n>', 'how many nodes (default: 3)', wholeNumber('--nodes', 1, 9)),
+    ).option('--nodes <n>', 'number of nodes (default: 3)', wholeNumber('--nodes', 1, 9)),
     async () => (await import('../node/demo.js')).demo,
   )
 }

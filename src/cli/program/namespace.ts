@@ -13,45 +13,54 @@ export function addNamespaceCommands({ program, act, leaf }: Build): void {
     leaf(
       program,
       'put <src> [path]',
-      'store a file or folder under a path of the cluster; "-" is stdin, and a CID gives what was published a path',
+      'upload a file or folder to the drive; <src> can also be "-" for stdin, or the CID of something published',
       'put -r Documents /docs',
     )
       .option(
         '-r, --recursive',
-        'put a folder as [path], and update it if it exists; with a slash at the end, into [path]',
+        'upload a folder as [path], updating it if it exists; with a trailing slash, upload it into [path]',
       )
       .option('-q, --quiet', 'print only the CIDs of files')
       .option(
         '--policy <name>',
-        'default, public to announce the files to the swarm, 2-copies for another number than 3, or 4+2 to store them on 6 nodes of which any 2 may fail',
+        'how to store the files: default; public to announce them to other peers; 2-copies to keep 2 copies instead of 3; or 4+2 to spread them over 6 machines and tolerate the loss of any 2',
       )
       .option(
         '--ttl <duration>',
-        'remove the file or new folder after this time; it can then be restored like other removed files',
+        'remove the file or new folder after this duration; it can then be restored like any removed file',
         durationArgument('--ttl'),
       )
       .option(
         '--move',
-        'with -r: delete each file once two disks, or a disk and a vault, hold it, so that a folder larger than the free space fits',
+        'with -r, delete each original once it is stored on two disks, or on a disk and in a backup; lets you import a folder that is larger than the free space',
       )
-      .option('--force', 'with --move: one disk is enough; without a terminal, it implies --yes')
-      .option('--yes', "with --move: don't ask")
+      .option(
+        '--force',
+        'with --move, accept a copy on a single disk; without a terminal, implies --yes',
+      )
+      .option('--yes', "with --move, don't ask for confirmation")
       .option('--force-read', 'read all files, even those that have not changed')
       .addOption(versionOption('the target'))
       .addOption(
         new SettingOption(
           '--chunk-size <size>',
           'publish.chunk_size',
-          'chunk size, 64KiB to 4MiB, or auto',
+          'chunk size, from 64KiB to 4MiB, or auto',
         ),
       )
-      .addOption(new SettingOption('--chunker <kind>', 'publish.chunker', 'fixed or fastcdc')),
+      .addOption(
+        new SettingOption(
+          '--chunker <kind>',
+          'publish.chunker',
+          'chunking algorithm: fixed or fastcdc',
+        ),
+      ),
     async () => (await namespace()).put,
   )
   act(
     leaf(program, 'mkdir <path...>', 'create folders', 'mkdir -p /backup/2026').option(
       '-p, --parents',
-      'also create missing parents; an existing folder is no error',
+      "create missing parent folders, and don't fail if the folder exists",
     ),
     async () => (await namespace()).mkdir,
   )
@@ -70,7 +79,7 @@ export function addNamespaceCommands({ program, act, leaf }: Build): void {
     leaf(
       program,
       'cp <from> <to>',
-      'copy a file or folder inside the cluster; if <to> is a folder, copy into it',
+      'copy a file or folder within the drive; if <to> is a folder, copy into it',
       'cp -r /docs /docs-2026',
     )
       .option('-r, --recursive', 'copy a folder and everything in it')
@@ -82,16 +91,16 @@ export function addNamespaceCommands({ program, act, leaf }: Build): void {
     leaf(
       program,
       'find <pattern> [path]',
-      'find files and folders by words of their paths, or by a glob pattern',
+      'find files and folders by words in their paths, or by a glob pattern',
       'find "*.pdf" /docs',
     )
-      .option('-l, --long', 'also show kind, size and time')
+      .option('-l, --long', 'also show type, size and modification time')
       .option(
         '--limit <number>',
         'stop after this many results',
         wholeNumber('--limit', 1, 999_999_999),
       )
-      .option('--stale', 'ask only this node, which may not know the latest changes'),
+      .option('--stale', "search this node's local state, which may be out of date"),
     async () => (await import('../namespace/find.js')).find,
   )
   act(
@@ -104,7 +113,7 @@ export function addNamespaceCommands({ program, act, leaf }: Build): void {
     leaf(
       program,
       'expire <path> <after>',
-      'remove a file or folder after a time like 30d; "never" ends this',
+      'schedule a file or folder for removal after a duration like 30d; "never" cancels it',
       'expire /inbox/scan.pdf 30d',
     ).addOption(versionOption('<path>')),
     async () => (await namespace()).expire,
@@ -113,11 +122,11 @@ export function addNamespaceCommands({ program, act, leaf }: Build): void {
     leaf(
       program,
       'events',
-      'print each change of a file or folder of the cluster, until Ctrl-C',
+      'print changes to files and folders as they happen, until Ctrl-C',
       'events --json',
     ).option(
       '--since <position>',
-      'continue after this position, which --json prints with each change',
+      'resume after this position, which --json prints with each change',
     ),
     async () => (await import('../namespace/events.js')).events,
   )

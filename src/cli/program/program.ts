@@ -97,7 +97,7 @@ export function buildProgram(init: ProgramInit): Command {
   program
     .description('Peer-to-peer storage. Without a command, it starts the node.')
     .version(versionLine(), '-v, --version', 'print the version')
-    .helpOption('-h, --help', 'show usage')
+    .helpOption('-h, --help', 'show help')
     .helpCommand(false)
     .exitOverride()
     .showSuggestionAfterError()
@@ -110,11 +110,14 @@ export function buildProgram(init: ProgramInit): Command {
       getErrHasColors: () => init.colors.err,
     })
     .configureHelp({ showGlobalOptions: true, subcommandTerm: termOf })
-    .option('--data-dir <dir>', 'data directory (default: $DPS_PATH, else ~/.dps)')
-    .option('--node <url>', 'use the node on another machine, with the token in $DPS_TOKEN')
-    .addOption(new SettingOption('--json', 'output.json', 'JSON output, one value a line'))
-    .option('--verbose', 'also show details, such as CIDs and who votes')
-    .addOption(new SettingOption('--no-progress', 'output.progress', 'no progress bars'))
+    .option('--data-dir <dir>', 'data directory (default: $DPS_PATH or ~/.dps)')
+    .option(
+      '--node <url>',
+      'use a node on another machine, authenticating with the token in $DPS_TOKEN',
+    )
+    .addOption(new SettingOption('--json', 'output.json', 'print JSON, one value per line'))
+    .option('--verbose', 'show more details, such as CIDs and voting members')
+    .addOption(new SettingOption('--no-progress', 'output.progress', "don't show progress bars"))
     .addOption(
       new SettingOption('--log-level <level>', 'log.level', 'trace, debug, info, warn or error'),
     )
@@ -149,7 +152,7 @@ export function buildProgram(init: ProgramInit): Command {
       }
       const names = command.commands.map((child) => child.name())
       throw usageError(
-        `${path.join(' ')} needs a command: ${names.join(', ')}`,
+        `${path.join(' ')} requires a subcommand: ${names.join(', ')}`,
         `see: dps-node ${path.join(' ')} --help`,
       )
     })
@@ -219,7 +222,7 @@ const UNEXPECTED = 'unexpected'
 function addStart({ program, act }: Build): void {
   const start = program
     .command(`start [${UNEXPECTED}...]`, { isDefault: true })
-    .description('start the node (also without any command)')
+    .description('start the node (the default command)')
     .usage('[options]')
     .addHelpText('after', exampleText(program, 'start --name attic'))
     .addOption(new Option('--disk-member').hideHelp())
@@ -234,20 +237,28 @@ function addStart({ program, act }: Build): void {
       new SettingOption(
         '--bootstrap <multiaddr>',
         'network.bootstrap',
-        'connect to this peer, to exchange what is published; joins no cluster; may be repeated',
+        'connect to this peer to exchange published files, without joining its cluster; may be repeated',
       ),
     )
     .addOption(
-      new SettingOption('--mdns', 'network.mdns', 'find peers on the local network (default)'),
+      new SettingOption('--mdns', 'network.mdns', 'discover peers on the local network (default)'),
     )
-    .addOption(new SettingOption('--no-mdns', 'network.mdns', "don't search the local network"))
     .addOption(
-      new SettingOption('--lan', 'api.lan', 'open the drive to the local network, from now on'),
+      new SettingOption('--no-mdns', 'network.mdns', "don't discover peers on the local network"),
     )
-    .addOption(new SettingOption('--no-lan', 'api.lan', 'close it again (default)'))
-    .addOption(new SettingOption('--api <host:port>', 'api.listen', 'where the local API listens'))
+    .addOption(
+      new SettingOption('--lan', 'api.lan', 'allow access from the local network from now on'),
+    )
+    .addOption(
+      new SettingOption('--no-lan', 'api.lan', 'turn off access from the local network (default)'),
+    )
+    .addOption(
+      new SettingOption('--api <host:port>', 'api.listen', 'listen address of the local API'),
+    )
     .addOption(new SettingOption('--name <name>', 'node.name', 'name of this node'))
-    .addOption(new SettingOption('--zone <zone>', 'node.zone', 'failure zone: rack, room, site'))
+    .addOption(
+      new SettingOption('--zone <zone>', 'node.zone', 'failure zone, such as a rack, room or site'),
+    )
     .addOption(
       new SettingOption('--mode <mode>', 'node.mode', 'local_only, cluster_only, hybrid or cloud'),
     )
@@ -283,7 +294,7 @@ function addNodeCommands({ program, act, leaf, group }: Build): void {
     async () => (await import('../node/status.js')).stop,
   )
   act(
-    leaf(program, 'reset', 'stop the node and delete its data; its identity stays', 'reset')
+    leaf(program, 'reset', 'stop the node and delete its data; its identity is kept', 'reset')
       .option('--force', "don't ask for confirmation")
       .option('--identity', 'also delete the identity; the node gets a new peer id'),
     async () => (await import('../node/reset.js')).reset,
@@ -298,7 +309,7 @@ function addNodeCommands({ program, act, leaf, group }: Build): void {
     async () => (await import('../node/status.js')).status,
   )
   act(
-    leaf(program, 'id', 'show peer id, addresses and versions', 'id'),
+    leaf(program, 'id', 'show the peer id, addresses and versions', 'id'),
     async () => (await import('../node/status.js')).id,
   )
 
@@ -308,7 +319,7 @@ function addNodeCommands({ program, act, leaf, group }: Build): void {
     leaf(
       config,
       'show',
-      'show all settings and where each one comes from, except flags of a running node',
+      'show all settings and where each comes from; does not reflect the flags of a running node',
       'config show',
     ),
     async () => (await configs()).configShow,
@@ -317,7 +328,7 @@ function addNodeCommands({ program, act, leaf, group }: Build): void {
     leaf(
       config,
       'get <key>',
-      'show one setting or section, except flags of a running node',
+      'show one setting or section; does not reflect the flags of a running node',
       'config get network.listen',
     ),
     async () => (await configs()).configGet,
@@ -326,7 +337,7 @@ function addNodeCommands({ program, act, leaf, group }: Build): void {
     leaf(
       config,
       'set <key> <value>',
-      'change config.toml; comments stay',
+      'change a setting in config.toml, preserving comments',
       'config set node.zone rack-2',
     ),
     async () => (await configs()).configSet,
@@ -338,7 +349,7 @@ function addNodeCommands({ program, act, leaf, group }: Build): void {
     true,
   )
 
-  const swarm = group('swarm', 'the peers of this node', 'swarm peers')
+  const swarm = group('swarm', "inspect and manage this node's peer connections", 'swarm peers')
   const swarms = async () => await import('../node/swarm.js')
   act(
     leaf(swarm, 'peers', 'list connected peers', 'swarm peers'),
@@ -348,7 +359,7 @@ function addNodeCommands({ program, act, leaf, group }: Build): void {
     leaf(
       swarm,
       'contribution',
-      'show what this node has stored, served and proved for others',
+      'show the data stored and served for other peers, and the storage proofs passed',
       'swarm contribution',
     ),
     async () => (await swarms()).swarmContribution,
@@ -395,18 +406,23 @@ function addNodeCommands({ program, act, leaf, group }: Build): void {
     async () => (await swarms()).findProviders,
   )
   act(
-    leaf(routing, 'provide <cid>', 'announce that this node has it', 'routing provide zDMZof1m…'),
+    leaf(
+      routing,
+      'provide <cid>',
+      'announce that this node has a CID',
+      'routing provide zDMZof1m…',
+    ),
     async () => (await swarms()).provide,
   )
   act(
     leaf(
       program,
       'ping <peer>',
-      'measure how long a peer takes to answer',
+      'measure the round-trip time to a peer',
       'ping 12D3KooWJ7 -n 3',
     ).option(
       '-n, --count <count>',
-      'round trips (default: 5)',
+      'number of pings (default: 5)',
       wholeNumber('--count', 1, 1_000_000),
     ),
     async () => (await swarms()).ping,
@@ -415,7 +431,7 @@ function addNodeCommands({ program, act, leaf, group }: Build): void {
     leaf(
       program,
       'diag [what]',
-      'print a report for a bug report, without secrets; "diag healthy" exits with 0 if healthy; "diag workers" lists background work',
+      'print diagnostics for a bug report, without secrets; "diag healthy" exits with 0 if the node is healthy; "diag workers" lists the background workers',
       'diag > report.json',
     ),
     async () => (await import('../node/diag.js')).diag,
@@ -424,11 +440,11 @@ function addNodeCommands({ program, act, leaf, group }: Build): void {
     leaf(
       program,
       'bench',
-      'measure this machine and node: disk, hash, network, commit latency',
+      'benchmark this machine and node: disk, hashing, network and commit latency',
       'bench',
     ).option(
       '--size <size>',
-      'bytes of each disk and hash measurement (default: 256MiB)',
+      'amount of data for each disk and hash measurement (default: 256MiB)',
       sizeArgument('--size'),
     ),
     async () => (await import('../node/bench.js')).bench,
@@ -470,7 +486,7 @@ function addOtherCommands({ program, act, leaf }: Build, out: ProgramInit['out']
   const help = leaf(
     program,
     'help [command...]',
-    'show the usage of a command; "help all" lists all commands',
+    'show help for a command; "help all" lists all commands',
     'help publish',
   )
   help.action((words: string[]) => {

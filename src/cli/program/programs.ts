@@ -6,8 +6,8 @@ import type { Build } from './build.js'
 export function addProgramCommands({ program, act, leaf, group }: Build): void {
   const withLimits = (command: Command) =>
     command
-      .option('--path <path>', 'give access only to this folder or bucket (default: to everything)')
-      .option('--read-only', 'the program can only read')
+      .option('--path <path>', 'limit access to this folder or bucket (default: everything)')
+      .option('--read-only', 'allow only read access')
   act(
     withLimits(
       leaf(
@@ -19,15 +19,15 @@ export function addProgramCommands({ program, act, leaf, group }: Build): void {
     ),
     async () => (await import('../programs/connect.js')).connect,
   )
-  const s3 = group('s3', 'access for S3 clients', 's3 key create')
-  const keys = group('key', 'access keys', 's3 key ls', s3)
+  const s3 = group('s3', 'manage access for S3 clients', 's3 key create')
+  const keys = group('key', 'manage S3 access keys', 's3 key ls', s3)
   const load = async () => await import('../programs/s3-keys.js')
   act(
     withLimits(
       leaf(keys, 'create', 'create an access key', 's3 key create --path /photos --read-only'),
     ).option(
       '--user <name>',
-      'the key has at most the rights of this user, and ends with the user',
+      "limit the key to this user's permissions, and revoke it when the user is removed",
     ),
     async () => (await load()).keyCreate,
   )
@@ -41,10 +41,15 @@ export function addProgramCommands({ program, act, leaf, group }: Build): void {
     ),
     async () => (await load()).keyRemove,
   )
-  const open = group('public', 'buckets that anybody may use without a key', 's3 public ls', s3)
+  const open = group(
+    'public',
+    'manage buckets that anyone can use without a key',
+    's3 public ls',
+    s3,
+  )
   const loadPublic = async () => await import('../programs/s3-public.js')
   act(
-    leaf(open, 'ls', 'list the public buckets, and what anybody may do there', 's3 public ls'),
+    leaf(open, 'ls', 'list the public buckets, and what anyone can do in them', 's3 public ls'),
     async () => (await loadPublic()).publicList,
   )
   act(

@@ -8,7 +8,7 @@ import type { Build } from './build.js'
 export function addSyncCommands({ act, leaf, group }: Build): void {
   const sync = group(
     'sync',
-    'keep local folders and folders of the drive equal, also offline',
+    'keep local folders in sync with the drive, and usable offline',
     'sync add ~/Documents /documents',
   )
   const pairs = async () => await import('../sync/pairs.js')
@@ -18,21 +18,21 @@ export function addSyncCommands({ act, leaf, group }: Build): void {
       leaf(
         sync,
         'add <local> <path>',
-        'sync a local folder with a folder of the drive; files on both sides are merged',
+        'sync a local folder with a folder in the drive; existing files on both sides are merged',
         'sync add ~/Documents /documents',
       ),
-    ).option('--paused', 'change nothing until "sync resume"'),
+    ).option('--paused', 'add the folder paused; nothing changes until "sync resume"'),
     async () => (await pairs()).syncAdd,
   )
   act(
-    leaf(sync, 'ls', 'list the pairs with their settings', 'sync ls'),
+    leaf(sync, 'ls', 'list the synced folders and their settings', 'sync ls'),
     async () => (await states()).syncList,
   )
   act(
     leaf(
       sync,
       'status [folder]',
-      'show what is synced; exit with 1 or 3 if it needs you',
+      'show the sync status; exits with 1 or 3 if something needs your attention',
       'sync status',
     ),
     async () => (await states()).syncStatus,
@@ -43,32 +43,37 @@ export function addSyncCommands({ act, leaf, group }: Build): void {
   )
   const recent = async () => await import('../sync/recent.js')
   act(
-    leaf(sync, 'log [folder]', 'show what sync has done lately', 'sync log --since 2h')
-      .option('--limit <n>', 'the last n lines (default: 50)', wholeNumber('--limit', 1, 1e6))
-      .option('--since <time>', 'none before this: 2h, 2026-12-24T18:00', (text) =>
+    leaf(sync, 'log [folder]', 'show recent sync activity', 'sync log --since 2h')
+      .option('--limit <n>', 'show the last n lines (default: 50)', wholeNumber('--limit', 1, 1e6))
+      .option('--since <time>', 'show only entries since this time: 2h, 2026-12-24T18:00', (text) =>
         pastTime('--since', text),
       ),
     async () => (await recent()).syncLog,
   )
-  const trash = group('trash', 'what sync has removed or replaced here', 'sync trash ls', sync)
+  const trash = group(
+    'trash',
+    'manage the local files that sync has removed or replaced',
+    'sync trash ls',
+    sync,
+  )
   act(
-    leaf(trash, 'ls [folder]', 'list its files, the newest first', 'sync trash ls'),
+    leaf(trash, 'ls [folder]', 'list the files in the local trash, newest first', 'sync trash ls'),
     async () => (await recent()).syncTrashList,
   )
   act(
     leaf(
       trash,
       'restore <path> [version]',
-      'bring back a file or folder; replaces nothing',
+      'restore a file or folder, without overwriting anything',
       'sync trash restore ~/Documents/plan.txt',
-    ).option('--to <path>', 'restore it to another path in the pair'),
+    ).option('--to <path>', 'restore to a different path in the synced folder'),
     async () => (await recent()).syncTrashRestore,
   )
   act(
     leaf(
       trash,
       'empty [folder]',
-      'delete its files; asks if the drive never got some',
+      'empty the local trash; asks first if some files never reached the drive',
       'sync trash empty',
     ).option('--force', 'do not ask'),
     async () => (await recent()).syncTrashEmpty,
@@ -77,10 +82,10 @@ export function addSyncCommands({ act, leaf, group }: Build): void {
     leaf(
       sync,
       'run [folder]',
-      'sync once and exit; with 3 if some files are left',
+      'sync once and exit; exits with 3 if some files were not synced',
       'sync run --dry-run',
     )
-      .option('--dry-run', 'show what would be done, and change nothing')
+      .option('--dry-run', 'show what would be done without changing anything')
       // A node or device starts one process with this hidden option for each pair.
       .addOption(new Option('--serve <id>').hideHelp()),
     async () => (await import('../sync/run.js')).syncRun,
@@ -90,7 +95,7 @@ export function addSyncCommands({ act, leaf, group }: Build): void {
       leaf(
         sync,
         'set <folder>',
-        'change the settings of a pair',
+        'change the settings of a synced folder',
         'sync set ~/Documents --except archive',
       ),
     )
@@ -100,22 +105,25 @@ export function addSyncCommands({ act, leaf, group }: Build): void {
           'downloadOnly',
         ]),
       )
-      .option('--no-keep-removed', 'sync removals again')
+      .option('--no-keep-removed', 'turn off --keep-removed, so that removals are synced again')
       .option(
         '--unignore <pattern>',
-        'remove one pattern that "sync ls" lists; may be repeated',
+        'remove an ignore pattern shown by "sync ls"; may be repeated',
         repeated,
       )
-      .option('--all', 'select all subfolders again')
-      .option('--local <folder>', 'the local folder was moved there')
-      .option('--remote <path>', 'the folder of the drive was moved there'),
+      .option('--all', 'sync all subfolders again')
+      .option('--local <folder>', 'new location of the local folder, after you have moved it')
+      .option(
+        '--remote <path>',
+        'new location of the folder in the drive, after you have moved it',
+      ),
     async () => (await pairs()).syncSet,
   )
   act(
     leaf(
       sync,
       'pause [folder]',
-      'stop syncing until "sync resume", also across restarts',
+      'stop syncing until "sync resume", even across restarts',
       'sync pause',
     ),
     async () => (await pairs()).syncPause,
@@ -124,15 +132,22 @@ export function addSyncCommands({ act, leaf, group }: Build): void {
     leaf(
       sync,
       'resume [folder]',
-      'go on after a pause, or answer the question of a pair',
+      'resume after a pause, or decide how a halted folder should continue',
       'sync resume ~/Documents --merge',
     )
-      .option('--merge', 'keep the files of both sides, and delete nothing')
-      .addOption(new Option('--apply', 'carry out what it has asked about').conflicts('merge')),
+      .option('--merge', 'keep the files from both sides and delete nothing')
+      .addOption(
+        new Option('--apply', 'apply the changes that sync asked about').conflicts('merge'),
+      ),
     async () => (await pairs()).syncResume,
   )
   act(
-    leaf(sync, 'rm <folder>', 'end a pair; the files stay on both sides', 'sync rm ~/Documents'),
+    leaf(
+      sync,
+      'rm <folder>',
+      'stop syncing a folder; the files are kept on both sides',
+      'sync rm ~/Documents',
+    ),
     async () => (await pairs()).syncRemove,
   )
 }
@@ -143,24 +158,24 @@ function pairOptions(command: Command): Command {
     .addOption(new Option('--download-only', 'never change the drive').conflicts('uploadOnly'))
     .option(
       '--keep-removed',
-      'in a one-way pair: files that are removed or replaced at the source stay in the copy',
+      'with one-way sync, keep files at the destination when they are removed or replaced at the source',
     )
-    .option('--only <subfolder>', 'sync no other subfolders; may be repeated', repeated)
+    .option('--only <subfolder>', 'sync only this subfolder; may be repeated', repeated)
     .option(
       '--except <subfolder>',
-      'keep no local copy of this subfolder; may be repeated',
+      "don't keep a local copy of this subfolder; may be repeated",
       repeated,
     )
     .option(
       '--ignore <pattern>',
-      'never sync this on this computer, as in .gitignore; may be repeated',
+      'ignore files that match this .gitignore pattern on this computer; may be repeated',
       repeated,
     )
     .option(
       '--limit <size>',
-      'bytes a second in each direction; 0: no limit',
+      'bandwidth limit in bytes per second, in each direction; 0 means no limit',
       sizeArgument('--limit'),
     )
-    .option('--ask', 'ask before very many files are removed or replaced (default)')
-    .option('--no-ask', 'sync such changes like others, unless a disk may be missing')
+    .option('--ask', 'ask before removing or replacing a large number of files (default)')
+    .option('--no-ask', 'sync mass changes without asking, unless a disk may be missing')
 }

@@ -66,7 +66,7 @@ export function unknownCommand(
 ): DpsError {
   const message = `unknown command '${[...known, word].join(' ')}'`
   if (known.length === 0 && /^(self-?)?up(date|grade)$/i.test(word)) {
-    return usageError(message, 'the program does not update itself; see docs/how-to/update.md')
+    return usageError(message, 'dps-node does not update itself; see docs/how-to/update.md')
   }
   const all = meantBy(program, known, word)
   const flags = rest.filter((each) => each.startsWith('--')).map((flag) => flag.split('=')[0])

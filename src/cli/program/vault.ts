@@ -7,53 +7,56 @@ const repeated = (value: string, before?: string[] | false) => [...(before || []
 
 function withStore(command: Command): Command {
   return command
-    .option('--endpoint <url>', 'the S3 server (default: AWS_ENDPOINT_URL, or else AWS)')
-    .option('--region <name>', 'its region (default: AWS_REGION, or else us-east-1)')
-    .option('--endpoint-ca <file>', 'its certificate authority, if that is not a public one')
+    .option('--endpoint <url>', 'URL of the S3 server (default: AWS_ENDPOINT_URL, or AWS itself)')
+    .option('--region <name>', 'S3 region (default: AWS_REGION, or us-east-1)')
+    .option(
+      '--endpoint-ca <file>',
+      'CA certificate of the S3 server, if it is not signed by a public authority',
+    )
 }
 
 function withExclusions(command: Command): Command {
   return command
     .option(
       '--except <folder>',
-      'leave this folder or bucket out of the backup; can be repeated, and replaces the earlier list',
+      'exclude this folder or bucket from the backup; may be repeated, and replaces the previous list',
       repeated,
     )
-    .option('--no-except', 'exclude no folder')
+    .option('--no-except', 'clear the list of excluded folders')
 }
 
 function withSettings(command: Command): Command {
   return withExclusions(withStore(command))
-    .option('--path <folder>', 'copy only the files below this folder; can be repeated', repeated)
+    .option('--path <folder>', 'back up only this folder; may be repeated', repeated)
     .option(
       '--limit <size>',
-      'upload at most this many bytes a second; 0: no limit',
+      'upload at most this many bytes per second; 0 means no limit',
       sizeArgument('--limit'),
     )
     .option(
       '--lock <duration>',
-      'Object Lock: nobody can delete the copy for this long, not even you; 0: no lock',
+      'use Object Lock so that nobody, not even you, can delete the backup for this long; 0 means no lock',
       (text) => (text === '0' ? 0 : durationArgument('--lock')(text)),
     )
     .option(
       '--overflow',
-      'when the disks fill, move the files that were used least recently there. It then has their only copy',
+      'when the disks fill up, move the least recently used files to this vault, which then holds their only copy',
     )
 }
 
 function withChoice(command: Command): Command {
   return withStore(command)
-    .option('--at <time>', 'the last snapshot until this time (default: the newest)', (text) =>
+    .option('--at <time>', 'use the last snapshot up to this time (default: the newest)', (text) =>
       pastTime('--at', text),
     )
-    .option('--snapshot <id>', 'this snapshot')
+    .option('--snapshot <id>', 'use the snapshot with this id')
 }
 
 /** Registers the `vault` subcommands, which set up, run, check and restore encrypted backups. */
 export function addVaultCommands({ act, leaf, group }: Build): void {
   const vault = group(
     'vault',
-    'an encrypted off-site backup, in any S3 store or in a folder',
+    'manage encrypted off-site backups in S3-compatible storage or a folder',
     'vault add offsite s3://bucket/home',
   )
   const add = (usage: string, doc: string, example: string) =>
@@ -66,7 +69,7 @@ export function addVaultCommands({ act, leaf, group }: Build): void {
     withSettings(
       add(
         'add <name> <location>',
-        'copy the files to s3://BUCKET/PREFIX or a folder, after each seal. Shows the 24 words once. The login is asked for, or taken from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY',
+        'back up to s3://BUCKET/PREFIX or a folder, by default within an hour of each change. Shows the 24 recovery words once. Prompts for the S3 credentials, or takes them from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY',
         'add offsite s3://bucket/home --endpoint https://s3.example.com',
       ),
     ),
@@ -76,57 +79,64 @@ export function addVaultCommands({ act, leaf, group }: Build): void {
   act(
     add(
       'status [name]',
-      'show how old the newest complete copy is, and when a restore was last tried',
+      'show the age of the latest complete backup, and when a restore was last tested',
       'status',
     ),
     async () => (await status()).vaultStatus,
   )
-  act(
-    add('run [name]', 'seal the files and copy them now', 'run'),
-    async () => (await tasks()).vaultRun,
-  )
+  act(add('run [name]', 'back up now', 'run'), async () => (await tasks()).vaultRun)
   act(
     add(
       'check [name]',
-      'try a restore: read all names, some files and up to 1 GiB of packs',
+      'test a restore by reading all file names, some files and up to 1 GiB of packs',
       'check',
     ).option('--all', 'read all packs'),
     async () => (await tasks()).vaultCheck,
   )
   act(
-    add('prune [name]', 'free what no kept snapshot needs; also runs by itself each day', 'prune')
-      .option('--dry-run', 'list what would be deleted, and why; changes nothing')
-      .option('--all', 'also rewrite packs that are mostly needed')
-      .option('--force', 'give up what is damaged; lists it, and asks')
+    add(
+      'prune [name]',
+      'delete data that no retained snapshot needs; also runs automatically once a day',
+      'prune',
+    )
+      .option('--dry-run', 'list what would be deleted and why, without changing anything')
+      .option('--all', 'also rewrite packs that are still mostly in use')
+      .option('--force', 'discard damaged data, after listing it and asking for confirmation')
       .option(
         '--abandoned',
-        'give up what only a former cluster or a lost past has; lists it, and asks',
+        'discard data that belongs only to a former cluster or a diverged history, after listing it and asking for confirmation',
       )
-      .option('--yes', "don't ask"),
+      .option('--yes', "don't ask for confirmation"),
     async () => (await tasks()).vaultPrune,
   )
   act(
     withSettings(
       add(
         'set <name>',
-        'change a vault; what is not given stays as it is',
+        "change a vault's settings; omitted options are left unchanged",
         'set offsite --limit 2MB',
       ),
     )
-      .option('--no-overflow', 'move no more files there, and bring back those that have moved')
-      .option('--location <location>', 'the place to which you have moved or copied it')
-      .option('--login', 'use another access key'),
+      .option(
+        '--no-overflow',
+        'stop moving files to this vault, and bring back the ones already moved',
+      )
+      .option(
+        '--location <location>',
+        'new location of the vault, after you have moved or copied it',
+      )
+      .option('--login', 'use a different access key'),
     async () => (await setup()).vaultSet,
   )
   act(
-    add('rm <name>', 'stop copying to a vault; what it has stays there', 'rm offsite'),
+    add('rm <name>', 'stop backing up to a vault; the data in it is not deleted', 'rm offsite'),
     async () => (await setup()).vaultRemove,
   )
   act(
     withStore(
       add(
         'snapshots <location>',
-        'list the snapshots in a vault. Needs its words, and no node',
+        'list the snapshots in a vault. Needs the recovery words, but no running node',
         'snapshots s3://bucket/home',
       ),
     ),
@@ -136,15 +146,18 @@ export function addVaultCommands({ act, leaf, group }: Build): void {
     withChoice(
       add(
         'restore <location> [paths...]',
-        'write the files of a snapshot to a folder (default: all). Needs the words, and no node',
+        'restore files from a snapshot to a local folder (default: all files). Needs the recovery words, but no running node',
         'restore s3://bucket/home /photos --to restored',
       ),
     )
-      .requiredOption('--to <folder>', 'where the files go; existing ones are never replaced')
+      .requiredOption(
+        '--to <folder>',
+        'the folder to restore to; existing files are never overwritten',
+      )
       .addOption(
         new Option(
           '--unnamed',
-          'instead of a snapshot, save the cold files that no snapshot lists, named by their CIDs',
+          'restore the cold files that are not in any snapshot instead, named by their CIDs',
         ).conflicts(['at', 'snapshot']),
       ),
     async () => (await restore()).vaultRestore,
@@ -153,7 +166,7 @@ export function addVaultCommands({ act, leaf, group }: Build): void {
     withChoice(
       add(
         'rebuild <location>',
-        'bring back the files, people and policies on this new node, but no passwords or tokens. Needs the words',
+        'restore the files, users and policies onto this new node, but not passwords or tokens. Needs the recovery words',
         'rebuild s3://bucket/home',
       ),
     ),
@@ -164,13 +177,13 @@ export function addVaultCommands({ act, leaf, group }: Build): void {
       withStore(
         add(
           'take-over <name> [location]',
-          'go on copying to an existing vault, after "vault rebuild" or "vault rm". Needs the words',
+          'resume backing up to an existing vault, after "vault rebuild" or "vault rm". Needs the recovery words',
           'take-over offsite',
         ),
       ),
     ).option(
       '--force',
-      'also if the vault has newer snapshots than this cluster, or its new location lacks cold files',
+      'continue even if the vault has newer snapshots than this cluster, or its new location is missing cold files',
     ),
     async () => (await setup()).vaultTakeOver,
   )

@@ -13,9 +13,9 @@ export function addVersionCommands({ program, act, leaf, group }: Build): void {
     leaf(program, 'undo [path]', 'undo your last change', 'undo --since 2h /photos')
       .option(
         '--since <time>',
-        'undo the changes of all nodes since then: 30m, 2d, 2026-12-24T18:00',
+        'undo all changes, from any machine, since this time: 30m, 2d, 2026-12-24T18:00',
       )
-      .option('--change <number>', 'undo this change, even if another node made it'),
+      .option('--change <number>', 'undo this change, even if it was made on another machine'),
     async () => (await past()).undo,
   )
   act(
@@ -26,16 +26,16 @@ export function addVersionCommands({ program, act, leaf, group }: Build): void {
     leaf(
       program,
       'restore <path> [n]',
-      'bring back a removed file or folder, or version <n> of a file',
+      'restore a removed file or folder, or version <n> of a file',
       'restore /notes.txt 17 --to /notes-old.txt',
     )
-      .option('--to <path>', 'restore it to another path')
+      .option('--to <path>', 'restore to a different path')
       .addOption(versionOption('the target')),
     async () => (await past()).restore,
   )
-  const trash = group('trash', 'what was removed and can still be restored', 'trash ls')
+  const trash = group('trash', 'manage removed files that can still be restored', 'trash ls')
   act(
-    leaf(trash, 'ls', 'list removed files and folders, the newest first', 'trash ls').option(
+    leaf(trash, 'ls', 'list removed files and folders, newest first', 'trash ls').option(
       '--all',
       'also list the earlier versions of files',
     ),
@@ -45,22 +45,22 @@ export function addVersionCommands({ program, act, leaf, group }: Build): void {
     leaf(
       trash,
       'empty [path]',
-      'free the space of removed files and folders for good; lists them and asks first',
+      'permanently delete removed files and folders, after listing them and asking for confirmation',
       'trash empty',
     )
-      .option('--all', 'also free the space of the earlier versions of files')
-      .option('--keep-history', 'leave the files that sealed states contain')
-      .option('--force', 'do not ask'),
+      .option('--all', 'also delete the earlier versions of files')
+      .option('--keep-history', 'keep the files that history snapshots contain')
+      .option('--force', "don't ask for confirmation"),
     async () => (await past()).trashEmpty,
   )
   act(
     leaf(
       trash,
       'keep [duration] [folder]',
-      'show or set for how long the cluster, or one folder, keeps removed and replaced files; 0: not at all; default: as the folder above',
+      'show or set how long the drive, or one folder, keeps removed and replaced files; 0 keeps none, and "default" inherits from the parent folder',
       'trash keep 30d',
     )
-      .option('--force', 'do not ask if kept files end sooner because of it')
+      .option('--force', "don't ask for confirmation if this would delete kept files sooner")
       .addOption(versionOption('the folder')),
     async () => (await past()).trashKeep,
   )

@@ -45,7 +45,7 @@ const S3_PROGRAMS: Record<string, Recipe<S3Access>> = {
       endpoint,
       region,
       prefix,
-    }) => `# add this to the file that "rclone config file" names
+    }) => `# add this to the file shown by "rclone config file"
 [dps]
 type = s3
 provider = Other
@@ -119,7 +119,7 @@ Password  ${token}`,
     config: ({ address, token }) => `# add this line to /etc/davfs2/secrets
 ${address} ${USER} ${token}
 # then, for example: mount -t davfs ${shellWord(address)} /mnt`,
-    trust: 'name its path as trust_ca_cert in /etc/davfs2/davfs2.conf',
+    trust: 'set trust_ca_cert to its path in /etc/davfs2/davfs2.conf',
   },
 }
 
@@ -137,7 +137,7 @@ export const connect: CliCommand = async (context, [given], options) => {
   const [s3, dav] = [S3_PROGRAMS, DAV_PROGRAMS].map((all) => Object.hasOwn(all, program))
   if (!s3 && !dav) {
     const names = Object.keys({ ...S3_PROGRAMS, ...DAV_PROGRAMS }).join(', ')
-    throw usageError(`no configuration for '${program}', only for ${names}`)
+    throw usageError(`no configuration for '${program}'; supported programs: ${names}`)
   }
   const { config, trust, remove } = await (s3 ? connectS3 : connectDav)(context, program, options)
   if (context.json) context.value({ program, config })
@@ -146,7 +146,7 @@ export const connect: CliCommand = async (context, [given], options) => {
     const url = await reachableUrl(context)
     context.note(`note: first save the cluster's certificate from ${url}/ca.crt, and ${trust}`)
   }
-  context.note(`note: to take the access away again: dps-node ${remove}`)
+  context.note(`note: to revoke this access: dps-node ${remove}`)
 }
 
 interface Connected {
@@ -182,7 +182,7 @@ async function connectDav(
 ): Promise<Connected> {
   const { config, trust, needsTls } = DAV_PROGRAMS[program]!
   const folder = plain(clusterPath(path))
-  if (folder.startsWith('s3:')) throw usageError('WebDAV shows folders, not buckets')
+  if (folder.startsWith('s3:')) throw usageError('WebDAV can access folders, but not S3 buckets')
   const { client } = await context.running()
   const ownUrl = await reachableUrl(context)
   const { signal } = context
@@ -194,7 +194,7 @@ async function connectDav(
     await client.access.removeToken({ id: token!.id }, { signal })
     throw new DpsError(
       'FAILED_PRECONDITION',
-      'Explorer sends a password only over TLS, and the node has TLS only if other machines may connect',
+      'Explorer sends passwords only over TLS, and the node uses TLS only when it is open to other machines',
       { hint: HOW_TO_LET_OTHERS_IN },
     )
   }

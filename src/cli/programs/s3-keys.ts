@@ -48,7 +48,7 @@ export const keyCreate: CliCommand = async (context, _, options) => {
   context.line(`Secret key  ${secretAccessKey}`)
   context.line(`Endpoint    ${endpoint}`)
   context.line(`Region      ${region}`)
-  context.note('note: the secret key is not shown again')
+  context.note('note: the secret key will not be shown again')
 }
 
 /** Runs `s3 key ls`: lists the S3 access keys with their paths and permissions. */
@@ -74,8 +74,8 @@ export const keyList: CliCommand = async (context) => {
   const rows = keys.map(({ id, path, readOnly, user, created }) => [
     id,
     shown(path),
-    `${readOnly ? 'read only' : 'read and write'}${user && `, as far as ${user} may`}`,
-    created === '' ? 'by the settings' : localDay(Date.parse(created)),
+    `${readOnly ? 'read only' : 'read and write'}${user && `, limited to ${user}'s access`}`,
+    created === '' ? 'in the settings' : localDay(Date.parse(created)),
   ])
   context.table([['ACCESS KEY', 'PATH', 'RIGHTS', 'CREATED'], ...rows], 1)
 }

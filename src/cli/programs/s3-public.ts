@@ -10,10 +10,10 @@ export const publicList: CliCommand = async (context) => {
   const { buckets } = await client.s3.listPublic({}, { signal: context.signal })
   if (context.json) {
     for (const bucket of buckets) context.value(publicJson(bucket))
-  } else if (buckets.length === 0) context.note('no bucket is public')
+  } else if (buckets.length === 0) context.note('there are no public buckets')
   else {
     const rows = buckets.map((bucket) => [shown(bucket.path), rightsOf(bucket)])
-    context.table([['BUCKET', 'ANYBODY MAY'], ...rows], 1)
+    context.table([['BUCKET', 'ANYONE CAN'], ...rows], 1)
   }
 }
 
@@ -23,5 +23,5 @@ export const publicRemove: CliCommand = async (context, [given]) => {
   const bucket = String(given).replace(/^(s3:\/)?\/|\/$/g, '')
   await client.s3.withdrawPublic({ bucket }, { signal: context.signal })
   if (context.json) context.value({ event: 'withdrawn', bucket })
-  else context.line(`${shown(bucket)} is private now`)
+  else context.line(`${shown(bucket)} is now private`)
 }

@@ -56,7 +56,7 @@ export class Launchd implements ServiceManager {
 
   /** Returns why the user's launchd GUI domain can't be used, or undefined if it can. */
   problem(): Promise<string | undefined> {
-    return this.#launchctl.problem('the launchd of a login at the screen', 'print', this.#domain)
+    return this.#launchctl.problem('launchd in a desktop login session', 'print', this.#domain)
   }
 
   /** Checks whether the agent's plist file exists. */
@@ -78,7 +78,7 @@ export class Launchd implements ServiceManager {
     await this.#launchctl.must(['enable', this.#target])
     await this.#launchctl.must(['bootstrap', this.#domain, this.path])
     return [
-      'note: it starts when you log in; macOS may ask whether "node" may use your folders and network',
+      'note: the service starts when you log in; macOS may ask whether "node" can access your folders and network',
     ]
   }
 

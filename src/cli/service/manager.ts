@@ -100,7 +100,9 @@ export class ManagerProgram {
   async problem(manager: string, ...args: string[]): Promise<string | undefined> {
     const { code, output } = await this.run(...args)
     const why = output.trim().split('\n')[0] ?? ''
-    return code === 0 ? undefined : `${manager}, which does not answer here${why && `: ${why}`}`
+    return code === 0
+      ? undefined
+      : `${manager}, which is not responding on this machine${why && `: ${why}`}`
   }
 }
 
@@ -119,7 +121,7 @@ export async function setFile(path: string, content: string | Buffer | undefined
     const { code } = cause as NodeJS.ErrnoException
     if (code !== 'EACCES' && code !== 'EPERM') throw cause
     const options = { cause, ...(hint && { hint }) }
-    throw new DpsError('PERMISSION_DENIED', `${path} can't be written`, options)
+    throw new DpsError('PERMISSION_DENIED', `can't write to ${path}`, options)
   }
 }
 

@@ -37,14 +37,17 @@ export const serviceInstall: CliCommand = async (context, _args, options) => {
   // If the node runs as another user, only the service manager knows its state.
   const isOwn = user === undefined || user === userInfo().username
   if (isOwn && !(await service.isRunning()) && (await findRunningNode(dataDir)) !== undefined) {
-    throw new DpsError('FAILED_PRECONDITION', `a ${kind} is running on ${tilde(dataDir)} already`, {
+    throw new DpsError('FAILED_PRECONDITION', `a ${kind} is already running on ${tilde(dataDir)}`, {
       exitCode: 11,
-      hint: 'stop it, then install the service: dps-node stop',
+      hint: 'before installing the service, stop it with: dps-node stop',
     })
   }
   const command = [...program, 'start', ...dataDirArguments(dataDir)]
   const notes = await service.install(command)
-  const onWait = () => context.note(`note: the ${kind} is starting; Ctrl-C ends only this wait`)
+  const onWait = () =>
+    context.note(
+      `note: the ${kind} is starting; Ctrl-C stops waiting, but doesn't stop the service`,
+    )
   const found = isOwn ? await untilReady(dataDir, { signal: context.signal, onWait }) : undefined
   const api = found?.isDevice ? undefined : found?.url
   if (context.json) {
@@ -57,13 +60,13 @@ export const serviceInstall: CliCommand = async (context, _args, options) => {
     context.line(`API        ${api}`)
     context.note(
       context.settings.api.lan
-        ? 'note: it is open to your network; the address and a login show with: dps-node web'
+        ? 'note: the drive is open to your network; to get its address and a login link, run: dps-node web'
         : `note: ${HOW_TO_LET_OTHERS_IN}`,
     )
   } else if (found !== undefined) context.line('the device is running')
   else if (isOwn) context.note(`warning: the ${kind} has not started; see: ${service.logCommand}`)
   for (const note of notes) context.note(note)
-  context.note(`note: its log shows with: ${service.logCommand}`)
+  context.note(`note: to view the log, run: ${service.logCommand}`)
 }
 
 /**
@@ -76,14 +79,14 @@ export const serviceRemove: CliCommand = async (context, _args, options) => {
   if (!(await service.isInstalled())) {
     const hint =
       user === undefined
-        ? 'services of the whole machine are removed with: sudo dps-node service remove --system'
-        : 'services of a user are removed with: dps-node service remove'
+        ? 'to remove a system-wide service, run: sudo dps-node service remove --system'
+        : 'to remove a per-user service, run: dps-node service remove'
     const what = `no service is installed at ${tilde(service.path)}`
     throw new DpsError('NOT_FOUND', what, service instanceof Systemd ? { hint } : {})
   }
   await service.remove()
   if (context.json) context.value({ event: 'removed', unit: service.path })
-  else context.line(`removed ${tilde(service.path)}; the data stays`)
+  else context.line(`removed ${tilde(service.path)}; your data was kept`)
 }
 
 /**
@@ -110,13 +113,16 @@ async function managerOf(
   }
   const Other = managers[process.platform]
   if (Other !== undefined && systemUser !== undefined) {
-    throw usageError('--system needs Linux', 'leave it out: the service then starts at your login')
+    throw usageError(
+      '--system is only supported on Linux',
+      'omit it to start the service when you log in',
+    )
   }
   const manager = Other === undefined ? new Systemd(init, systemUser) : new Other(init)
   const problem = await manager.problem()
   if (problem === undefined) return manager
-  throw new DpsError('UNIMPLEMENTED', `services need ${problem}`, {
-    hint: `no service can be installed or removed here. To have the node start with the machine, let the system run: dps-node start${dataDirFlag(context.settings.dataDir)}`,
+  throw new DpsError('UNIMPLEMENTED', `services require ${problem}`, {
+    hint: `no service can be installed or removed here. To start the node at boot, configure your system to run: dps-node start${dataDirFlag(context.settings.dataDir)}`,
   })
 }
 
@@ -128,8 +134,8 @@ async function managerOf(
 function installedCommand(): string[] {
   const command = ownCommand()
   if (!/[\\/]_npx[\\/]/.test(command.at(-1)!)) return command
-  throw new DpsError('FAILED_PRECONDITION', 'npx keeps this program only for a while', {
-    hint: 'install its package with npm install -g, then repeat the command without npx',
+  throw new DpsError('FAILED_PRECONDITION', "can't install a service from npx's temporary cache", {
+    hint: 'install the package with npm install -g, then run the command again without npx',
   })
 }
 

@@ -5,7 +5,7 @@ import { type ManagerInit, ManagerProgram, type ServiceManager, setFile } from '
 import { serviceSearchPath } from './search-path.js'
 
 const UNIT = 'dps-node.service'
-const NEEDS_ROOT = 'a service of the whole machine needs root: run the same command with sudo'
+const NEEDS_ROOT = 'a system-wide service requires root; run the same command with sudo'
 
 /** The {@link ServiceManager} for Linux, which installs a systemd unit. */
 export class Systemd implements ServiceManager {
@@ -68,7 +68,7 @@ export class Systemd implements ServiceManager {
     // permitted.
     if (user !== undefined || (await this.#loginctl.succeeds('enable-linger'))) return []
     return [
-      'note: it starts when you log in; to start it with the machine: sudo loginctl enable-linger $USER',
+      'note: the service starts when you log in; to start it at boot, run: sudo loginctl enable-linger $USER',
     ]
   }
 

@@ -76,7 +76,7 @@ export class TaskScheduler implements ServiceManager {
     await setFile(this.path, Buffer.from(`\ufeff${task}`, 'utf16le'))
     await this.#schtasks.must(['/Create', '/TN', this.#name, '/XML', this.path, '/F'])
     await this.#schtasks.must(['/Run', '/TN', this.#name])
-    return ['note: it starts when you log in']
+    return ['note: the service starts when you log in']
   }
 
   /** Stops and unregisters the task, and deletes its definition and supervisor script. */

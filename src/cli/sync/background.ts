@@ -48,7 +48,7 @@ export function superviseSync(context: CommandContext, log: Settings['log']): ()
     daemon = created
   }
   const watcher = pairsWatcher(files, step, (error) =>
-    context.noteAsIs(`warning: no folder is synced: ${toDpsError(error).message}`),
+    context.noteAsIs(`warning: sync is not running: ${toDpsError(error).message}`),
   )
   watcher.start()
   return () => watcher.stop().then(() => daemon?.stop())

@@ -29,12 +29,12 @@ export function localPathOf({ local }: SyncPair, path: string): string {
 
 const VERBS: Record<PlannedStep['action'], [local: string, remote: string]> = {
   create: ['download', 'upload'],
-  update: ['replace here', 'replace in the drive'],
-  repair: ['repair here', 'repair in the drive'],
-  attributes: ['set time or mode here', 'set time or mode in the drive'],
-  move: ['move here', 'move in the drive'],
+  update: ['replace locally', 'replace in the drive'],
+  repair: ['repair locally', 'repair in the drive'],
+  attributes: ['set time or mode locally', 'set time or mode in the drive'],
+  move: ['move locally', 'move in the drive'],
   conflict: ['keep both', 'keep both'],
-  remove: ['remove here', 'remove in the drive'],
+  remove: ['remove locally', 'remove in the drive'],
   evict: ['unselect', 'unselect'],
 }
 
@@ -94,7 +94,7 @@ export function countsText({
 }: SyncStatus): string {
   if (progress) {
     const { doneItems, totalItems, doneBytes, totalBytes } = progress
-    if (totalItems === 0 && totalBytes === 0) return 'looking for changes'
+    if (totalItems === 0 && totalBytes === 0) return 'scanning for changes'
     if (totalItems === 0) return `comparing ${humanBytes(doneBytes)} of ${humanBytes(totalBytes)}`
     const bytes = totalBytes > 0 ? `, ${humanBytes(doneBytes)} of ${humanBytes(totalBytes)}` : ''
     return `${grouped(doneItems)} of ${count(totalItems, 'change')}${bytes}`
@@ -113,51 +113,56 @@ export function countsText({
  */
 export function choicesOf(context: CommandContext, pair: SyncPair, halt: Halt): string[] {
   const word = pairWord(pair)
-  const merge = `to keep the files of both sides, and delete nothing: dps-node sync resume ${word} --merge`
+  const merge = `to keep the files from both sides and delete nothing, run: dps-node sync resume ${word} --merge`
   const choices = {
     'marker-missing': [
-      'if it is on a disk, plug that in; sync then goes on by itself',
-      `if you have moved it within its disk: dps-node sync set ${word} --local FOLDER`,
+      'if the folder is on an external disk, plug it in; sync will then resume automatically',
+      `if you moved the folder within the same disk, run: dps-node sync set ${word} --local FOLDER`,
       merge,
     ],
-    'folder-missing': [`if it was moved: dps-node sync set ${word} --remote FOLDER`, merge],
+    'folder-missing': [
+      `if the folder was moved, run: dps-node sync set ${word} --remote FOLDER`,
+      merge,
+    ],
     'other-cluster': [
-      ...(context.isDevice ? [] : ['if this computer was a device: dps-node device join CODE']),
+      ...(context.isDevice
+        ? []
+        : ['if this computer was a device, join again with: dps-node device join CODE']),
       merge,
     ],
     'set-back': [merge],
     'long-away': [merge],
     restored: [
       merge,
-      `to sync the folder as it is, also if that removes or replaces newer files: dps-node sync resume ${word} --apply`,
+      `to sync the folder as it is, even if that removes or replaces newer files, run: dps-node sync resume ${word} --apply`,
     ],
     unignored: [
-      `to go on ignoring that on this computer: dps-node sync resume ${word} --merge`,
-      `to upload it: dps-node sync resume ${word} --apply`,
+      `to keep ignoring these files on this computer, run: dps-node sync resume ${word} --merge`,
+      `to upload them, run: dps-node sync resume ${word} --apply`,
     ],
     'mass-change': [
-      `to remove or replace these files: dps-node sync resume ${word} --apply`,
+      `to remove or replace these files, run: dps-node sync resume ${word} --apply`,
       merge,
     ],
   }[halt.cause].map((choice) => context.hint(choice))
   if (halt.cause === 'unignored') {
     const found = [
       `for example: ${halt.examples.join(', ')}`,
-      `ignored until now by: ${halt.patterns.join(', ')}`,
+      `previously ignored by: ${halt.patterns.join(', ')}`,
     ]
     return [...found.map((line) => shown(line)), ...choices]
   }
   if (halt.cause !== 'mass-change') return choices
   const where =
     halt.side === 'local'
-      ? `their former contents are in ${localPathOf(pair, '.dps-sync/trash')}`
-      : context.hint('the drive keeps their former contents: dps-node trash ls --all')
-  const earlier = `${count(halt.synced, 'other removal or edit', 'other removals or edits')} went through in the last ten minutes, which --merge doesn't take back; ${where}`
+      ? `the earlier versions are in ${localPathOf(pair, '.dps-sync/trash')}`
+      : context.hint('the drive keeps the earlier versions; see: dps-node trash ls --all')
+  const earlier = `${count(halt.synced, 'other removal or edit', 'other removals or edits')} already synced in the last ten minutes and won't be undone by --merge; ${where}`
   const ransomware =
     halt.side === 'local'
       ? 'if this is ransomware, stop it on the other computer first; --merge then keeps your files as conflict copies'
-      : 'if this is ransomware, stop it and delete the files that it has overwritten here, or --merge uploads them as conflict copies'
-  const remount = 'if a disk has dropped out, mount it again; sync then continues by itself'
+      : 'if this is ransomware, stop it and delete the local files that it overwrote; otherwise --merge will upload them as conflict copies'
+  const remount = 'if a disk was disconnected, mount it again; sync will then resume automatically'
   const examples = `for example: ${shown(halt.examples.join(', '))}`
   return [
     examples,

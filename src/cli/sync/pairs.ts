@@ -96,7 +96,10 @@ export const syncAdd: CliCommand = async (context, [local, remote], options: Pai
   })
   await checkLocal(context, pair)
   if (context.isDevice && files.ids().length >= DEVICE_PAIRS_MAX)
-    throw usageError(`a device has at most ${DEVICE_PAIRS_MAX} pairs`, 'sync a folder above them')
+    throw usageError(
+      `a device can sync at most ${DEVICE_PAIRS_MAX} folders`,
+      'sync a common parent folder instead',
+    )
   await checkRemote(context, pair)
   const { claimFolder } = await import('../../sync/index.js')
   await checkSelection(context, pair, options)
@@ -104,20 +107,18 @@ export const syncAdd: CliCommand = async (context, [local, remote], options: Pai
   const wasClaimed = await claimFolder(pair).catch((thrown) => {
     const { code, message } = toDpsError(thrown)
     throw new DpsError(code, `can't write to ${tilde(pair.local)}: ${message}`, {
-      hint: 'sync keeps a marker in the folder, also for --upload-only',
+      hint: 'sync needs to write a marker to the folder, even with --upload-only',
     })
   })
   await files.write(pair)
   announce(context, 'added', pair)
-  context.note(
-    'it ignores the system files of a NAS, such as @eaDir and ._*; see: dps-node sync ls',
-  )
+  context.note('NAS system files such as @eaDir and ._* are ignored; see: dps-node sync ls')
   if (wasClaimed)
     context.noteAsIs(
-      `warning: another pair has synced ${tilde(pair.local)}, with another data directory; if it still exists, it stops now`,
+      `warning: ${tilde(pair.local)} was previously synced using a different data directory; if that sync still exists, it will now stop`,
     )
   if (pair.isPaused)
-    context.note('it is paused; see what it would do with: dps-node sync run --dry-run')
+    context.note('sync is paused; to preview the changes, run: dps-node sync run --dry-run')
   else await sayWhoSyncs(context)
 }
 
@@ -127,7 +128,7 @@ export const syncAdd: CliCommand = async (context, [local, remote], options: Pai
 export const syncSet: CliCommand = async (context, [folder], options: PairOptions) => {
   const before = selectPairs(context, folder)[0]!
   if (Object.keys(options).length === 0)
-    throw usageError('sync set needs an option', 'see: dps-node sync set --help')
+    throw usageError('sync set requires at least one option', 'see: dps-node sync set --help')
   const pair = changedPair(context, before, options)
   const [hasMoved, hasMovedInDrive] = [pair.local !== before.local, pair.remote !== before.remote]
   if (hasMoved && !existsSync(pair.local))
@@ -140,7 +141,7 @@ export const syncSet: CliCommand = async (context, [folder], options: PairOption
   announce(context, 'changed', pair)
   if (hasMoved || hasMovedInDrive)
     context.note(
-      'unless that is the folder that was synced, the pair stops; see: dps-node sync status',
+      'sync will stop if this is not the same folder as before; see: dps-node sync status',
     )
 }
 
@@ -171,12 +172,15 @@ export const syncResume: CliCommand = async (context, [folder], { merge, apply }
   const isAnswer = merge === true || apply === true
   if (isAnswer && halted.length === 0) {
     const what = apply
-      ? 'no pair asks about a mass change, a restore or ignored files'
-      : 'no pair waits for a decision'
+      ? 'no folder is waiting for a decision about a mass change, a restore or ignored files'
+      : 'no folder is waiting for a decision'
     throw new DpsError('FAILED_PRECONDITION', what, { hint: 'see: dps-node sync status' })
   }
   if (isAnswer && halted.length > 1)
-    throw usageError('several pairs wait for a decision', 'name one; see: dps-node sync status')
+    throw usageError(
+      'several folders are waiting for a decision',
+      'specify one of them; see: dps-node sync status',
+    )
   let code = 0
   for (const { pair, halt } of isAnswer ? halted : pairs) {
     if (halt && isAnswer) {
@@ -191,7 +195,7 @@ export const syncResume: CliCommand = async (context, [folder], { merge, apply }
     if (!halt || isAnswer || files.readAnswer(pair.id)) announce(context, 'resumed', resumed)
     else {
       context.noteAsIs(
-        `warning: ${pairTitle(pair)} still waits: ${files.readStatus(pair.id).message}`,
+        `warning: ${pairTitle(pair)} is still waiting for a decision: ${files.readStatus(pair.id).message}`,
       )
       for (const choice of choicesOf(context, pair, halt)) context.noteAsIs(`  ${choice}`)
       code = 1
@@ -213,18 +217,21 @@ export const syncRemove: CliCommand = async (context, [folder]) => {
   await PairSync.settled(files, pair.id, { erase: true, signal: context.signal })
   const trash = await expectAnswer(pair.local, context).then(
     () => releaseFolder(pair),
-    (error: Error) => context.noteAsIs(`warning: ${error.message}, so its .dps-sync stays`),
+    (error: Error) =>
+      context.noteAsIs(`warning: ${error.message}, so its .dps-sync folder was not removed`),
   )
   announce(context, 'removed', pair)
-  context.note('the files stay on both sides')
+  context.note('the files were kept on both sides')
   if (trash)
-    context.noteAsIs(`its local trash stays too, and is no longer emptied: ${tilde(trash)}`)
+    context.noteAsIs(
+      `the local trash was also kept, and will no longer be emptied automatically: ${tilde(trash)}`,
+    )
 }
 
 function somePairs(context: CommandContext, folder: Parameters<typeof selectPairs>[1]): SyncPair[] {
   const pairs = selectPairs(context, folder)
   if (pairs.length > 0) return pairs
-  throw new DpsError('FAILED_PRECONDITION', 'no folder is synced', { hint: ADD_HINT })
+  throw new DpsError('FAILED_PRECONDITION', 'no folders are being synced', { hint: ADD_HINT })
 }
 
 /**
@@ -240,7 +247,9 @@ async function save(context: CommandContext, pair: SyncPair): Promise<void> {
   if (!pair.isPaused || before?.isPaused) return
   const { PairSync } = await import('../../sync/index.js')
   if (!(await PairSync.settled(files, pair.id, { signal: context.signal })))
-    context.noteAsIs(`warning: a pass over ${tilde(pair.local)} hangs, and ends when it can`)
+    context.noteAsIs(
+      `warning: the current sync of ${tilde(pair.local)} is not responding, and will stop as soon as it can`,
+    )
 }
 
 function announce(context: CommandContext, event: string, pair: SyncPair): void {
@@ -252,27 +261,26 @@ function announce(context: CommandContext, event: string, pair: SyncPair): void 
 }
 
 async function sayWhoSyncs(context: CommandContext): Promise<void> {
-  if (await context.findNode())
-    context.note('it is synced in the background; see: dps-node sync status')
+  if (await context.findNode()) context.note('syncing in the background; see: dps-node sync status')
   else {
-    context.note('nothing runs here yet; to sync all the time, start it with: dps-node')
-    context.note('to sync once: dps-node sync run')
+    context.note('dps-node is not running yet; to sync continuously, start it with: dps-node')
+    context.note('to sync once, run: dps-node sync run')
   }
 }
 
 function changedPair(context: CommandContext, before: SyncPair, options: PairOptions): SyncPair {
   const { twoWay, uploadOnly, downloadOnly, limit = before.limitBytesPerSecond } = options
   if (options.local === '' || options.remote === '')
-    throw usageError('the name of a folder is empty')
+    throw usageError("the folder name can't be empty")
   const local = options.local === undefined ? before.local : realPath(context, options.local)
   if (options.remote?.startsWith('s3://'))
     throw usageError(
-      `${shown(options.remote)} names a bucket, and sync needs a folder`,
-      'name a folder like /photos; to copy the objects of a bucket, use an S3 client',
+      `${shown(options.remote)} is a bucket, but sync requires a folder`,
+      'specify a folder like /photos; to copy the objects in a bucket, use an S3 client',
     )
   const remote = remotePath(options.remote ?? before.remote)
   if (remote.split('/').includes('..'))
-    throw usageError(`${remote}: a path of the drive has no ".."`)
+    throw usageError(`${remote}: a path in the drive can't contain ".."`)
   const direction = uploadOnly
     ? 'upload-only'
     : downloadOnly
@@ -282,9 +290,9 @@ function changedPair(context: CommandContext, before: SyncPair, options: PairOpt
         : before.direction
   const keepsRemoved = options.keepRemoved ?? (direction !== 'two-way' && before.keepsRemoved)
   if (keepsRemoved && direction === 'two-way')
-    throw usageError('--keep-removed needs --upload-only or --download-only')
+    throw usageError('--keep-removed requires --upload-only or --download-only')
   if (limit > 0 && limit < LIMIT_BYTES_MIN)
-    throw usageError(`--limit ${limit} is too low`, 'give 16KiB or more, or 0 for no limit')
+    throw usageError(`--limit ${limit} is too low`, 'use 16KiB or more, or 0 for no limit')
   const subfolders = (given: string[] | undefined, old: readonly string[]) =>
     given?.map((each) => subfolder(context, each, local)) ?? (options.all ? [] : old)
   return {
@@ -315,7 +323,10 @@ function withPatterns(
   const unignore = given.map((pattern) => pattern.replace(/^#/, '\\#'))
   const unknown = unignore.find((pattern) => !before.includes(pattern))
   if (unknown !== undefined)
-    throw usageError(`${shown(unknown)} is no pattern of this computer`, 'see: dps-node sync ls')
+    throw usageError(
+      `${shown(unknown)} is not an ignore pattern on this computer`,
+      'see: dps-node sync ls',
+    )
   const others = before.filter(
     (pattern) => !unignore.includes(pattern) && !ignore.includes(pattern),
   )
@@ -331,8 +342,8 @@ function subfolder(context: CommandContext, given: string, local: string): strin
   const plain = remotePath(path.replaceAll(sep, '/')).slice(1)
   if (plain !== '' && !plain.split('/').includes('..')) return plain
   throw usageError(
-    `${given} is no subfolder of ${tilde(local)}`,
-    'name it from there, as in: photos/2026',
+    `${given} is not a subfolder of ${tilde(local)}`,
+    'use a path relative to that folder, for example: photos/2026',
   )
 }
 
@@ -342,9 +353,9 @@ async function checkLocal(context: CommandContext, { id, local }: SyncPair): Pro
   const overlaps = (other: string) => isWithin(local, other) || isWithin(other, local)
   const other = allPairs(context).find((each) => each.id !== id && overlaps(each.local))
   if (other !== undefined) {
-    const what = other.local === local ? 'is synced already' : 'overlaps a folder that is synced'
+    const what = other.local === local ? 'is already being synced' : 'overlaps a synced folder'
     throw new DpsError('ALREADY_EXISTS', `${tilde(local)} ${what}: ${pairTitle(other)}`, {
-      hint: `to end that pair: dps-node sync rm ${pairWord(other)}`,
+      hint: `to stop syncing that folder, run: dps-node sync rm ${pairWord(other)}`,
     })
   }
   const { dataDir } = context.settings
@@ -353,7 +364,7 @@ async function checkLocal(context: CommandContext, { id, local }: SyncPair): Pro
   if (data === undefined) return
   throw usageError(
     `${tilde(local)} overlaps ${tilde(data)}, where dps-node keeps its own data and secrets`,
-    'choose a folder beside it; each may have a pair of its own',
+    "choose a folder that doesn't overlap it; you can sync several folders separately",
   )
 }
 
@@ -363,7 +374,7 @@ async function noteSize(context: CommandContext, pair: SyncPair): Promise<void> 
   const connection = await context.running().catch(() => undefined)
   if (connection === undefined) return
   const { noteImportSize } = await import('../namespace/import-size.js')
-  const advice = "it won't fit. Leave subfolders out with --except, or add a disk"
+  const advice = "it won't fit. Exclude subfolders with --except, or add a disk"
   const { PathFilter } = await import('../../sync/index.js')
   const patterns = await readFile(join(local, IGNORE_FILE), 'utf8').catch(() => '')
   const filter = new PathFilter(patterns, pair)
@@ -391,8 +402,8 @@ async function checkSelection(
   )
   if (wrong !== undefined) {
     const hint =
-      'write one line as in .gitignore, from the folder of the pair on, with at most four * and two **'
-    throw usageError(`--ignore ${JSON.stringify(wrong)} would ignore nothing`, hint)
+      'use a single .gitignore pattern, relative to the synced folder, with at most four * and two **'
+    throw usageError(`--ignore ${JSON.stringify(wrong)} would not match any files`, hint)
   }
   const names = [...(options.only ? only : []), ...(options.except ? except : [])]
   if (names.length > 0) await expectAnswer(local, context)
@@ -407,7 +418,7 @@ async function checkSelection(
         () => undefined,
       )
     if (isInDrive) continue
-    const what = `the subfolder ${shown(name)} is not here${isInDrive === false ? ', and not in the drive' : ''}`
+    const what = `the subfolder ${shown(name)} does not exist locally${isInDrive === false ? ' or in the drive' : ''}`
     if (isInDrive === false && only.includes(name))
       throw new DpsError('NOT_FOUND', what, { hint: 'check its name, or create it first' })
     context.noteAsIs(`warning: ${what}`)
@@ -422,8 +433,10 @@ export async function pauseAll(context: CommandContext): Promise<void> {
   const pairs = allPairs(context)
   for (const pair of pairs) await pairFilesOf(context).write({ ...pair, isPaused: true })
   if (pairs.length === 0) return
-  context.note('its pairs are paused; after joining again, go on with: dps-node sync resume')
-  context.note('to end one: dps-node sync rm FOLDER')
+  context.note(
+    'syncing is paused for all folders; after joining again, resume it with: dps-node sync resume',
+  )
+  context.note('to stop syncing a folder, run: dps-node sync rm FOLDER')
 }
 
 /**
@@ -441,13 +454,15 @@ async function checkRemote(
     const { client } = await context.running()
     const { role, paths, readOnlyPaths } = await client.access.whoAmI({}, call)
     if (!paths.some((each) => each === '/' || `${remote}/`.startsWith(`${each}/`))) {
-      const what = `this device may use only ${shown(paths.join(', '))}`
-      throw new DpsError('PERMISSION_DENIED', what, { hint: 'choose a folder there' })
+      const what = `this device only has access to ${shown(paths.join(', '))}`
+      throw new DpsError('PERMISSION_DENIED', what, {
+        hint: 'choose a folder that it has access to',
+      })
     }
     const isWritable = new WriteScope({ paths, readOnlyPaths }).leadsTo(remote)
     if ((role === 'reader' || !isWritable) && direction !== 'download-only') {
-      const what = `this device may only read${role === 'reader' ? '' : ` ${shown(remote)}`}`
-      throw new DpsError('PERMISSION_DENIED', what, { hint: 'add: --download-only' })
+      const what = `this device has read-only access${role === 'reader' ? '' : ` to ${shown(remote)}`}`
+      throw new DpsError('PERMISSION_DENIED', what, { hint: 'add --download-only' })
     }
     await client.namespace.statPath({ path: remote, stale: true }, call).catch((error) => {
       if (toDpsError(error).reason === 'IS_BUCKET') throw error
@@ -465,6 +480,6 @@ async function checkRemote(
     const { code, reason, message } = toDpsError(thrown)
     if (code !== 'UNAVAILABLE' && code !== 'DEADLINE_EXCEEDED') throw thrown
     if (reason !== 'NODE_NOT_RUNNING')
-      context.noteAsIs(`warning: ${remote} was not checked: ${message}`)
+      context.noteAsIs(`warning: could not check ${remote}: ${message}`)
   }
 }

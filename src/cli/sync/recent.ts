@@ -46,11 +46,11 @@ export const syncLog: CliCommand = async (context, [folder], { limit = LINES, si
   }
   const rows = last.map(({ pair, entry }) => [localTime(entry.atMs), ...wordsOf(pair, entry)])
   for (const line of columns(rows)) context.line(shown(line))
-  if (pairs.length === 0) context.note(`no folder is synced; ${ADD_HINT}`)
-  else if (all.length === 0) context.note('the log has nothing')
+  if (pairs.length === 0) context.note(`no folders are being synced; ${ADD_HINT}`)
+  else if (all.length === 0) context.note('no sync activity to show')
   else if (all.length > last.length)
     context.note(
-      `${count(all.length - last.length, 'earlier line')} left out; see more with --limit`,
+      `${count(all.length - last.length, 'earlier line')} omitted; use --limit to see more`,
     )
 }
 
@@ -79,7 +79,7 @@ export const syncTrashList: CliCommand = async (context, [folder]) => {
   if (rows.length === 0) return code
   for (const line of columns([['VERSION', 'SINCE', 'SIZE', 'PATH'], ...rows], [2]))
     context.line(line)
-  context.note('to bring one back: dps-node sync trash restore PATH')
+  context.note('to restore a file, run: dps-node sync trash restore PATH')
   return code
 }
 
@@ -92,9 +92,13 @@ export const syncTrashRestore: CliCommand = async (context, [given, version], op
   const pair = allPairs(context).find(({ local }) => isWithin(absolute, local))
   const hint = 'list the trash with: dps-node sync trash ls'
   if (pair === undefined)
-    throw new DpsError('NOT_FOUND', `${tilde(absolute)} is in no synced folder of this computer`, {
-      hint: `name the local path, not that in the drive; ${hint}`,
-    })
+    throw new DpsError(
+      'NOT_FOUND',
+      `${tilde(absolute)} is not in a synced folder on this computer`,
+      {
+        hint: `use the local path rather than the path in the drive; ${hint}`,
+      },
+    )
   const inPair = (path: string) => relative(pair.local, path).replaceAll(sep, '/')
   const path = inPair(absolute)
   const to = options.to === undefined ? path : inPair(placeOf(context, String(options.to)))
@@ -145,7 +149,7 @@ export const syncTrashEmpty: CliCommand = async (context, [folder], { force }) =
     found.push({ pair, trash, files })
     if (all.length > files.length)
       context.note(
-        `${count(all.length - files.length, 'rescued file')} will stay; see: dps-node sync trash ls ${pairWord(pair)}`,
+        `${count(all.length - files.length, 'rescued file')} will be kept; see: dps-node sync trash ls ${pairWord(pair)}`,
       )
     if (files.length === 0) return
     const unsent = await context
@@ -157,11 +161,11 @@ export const syncTrashEmpty: CliCommand = async (context, [folder], { force }) =
   })
   if (doubtful.length > 0) {
     const why = isUnchecked
-      ? "the drive can't confirm now that it has got"
-      : 'the drive has never got, or may have lost,'
+      ? "the drive can't confirm right now that it has"
+      : 'the drive never received, or may have lost,'
     const names = someOf(doubtful.slice(0, EXAMPLES), doubtful.length)
-    const warning = `${why} the bytes of ${count(doubtful.length, 'file')} in the local trash: ${names}`
-    const hint = 'restore what you need, then add: --force'
+    const warning = `${why} the contents of ${count(doubtful.length, 'file')} in the local trash: ${names}`
+    const hint = 'restore what you need, then run the command again with --force'
     await confirmLoss(context, { warning, force: force === true, hint })
   }
   for (const { pair, trash, files } of found) {
@@ -211,7 +215,7 @@ async function forEachTrash(
 ): Promise<number> {
   const pairs = selectPairs(context, folder)
   if (pairs.length === 0)
-    throw new DpsError('FAILED_PRECONDITION', 'no folder is synced', { hint: ADD_HINT })
+    throw new DpsError('FAILED_PRECONDITION', 'no folders are being synced', { hint: ADD_HINT })
   let code = 0
   for (const pair of pairs) {
     const trash = await trashOf(context, pair).catch((error: Error) => {

@@ -52,7 +52,7 @@ async function runPairs(
   const files = pairFilesOf(context)
   const all = selectPairs(context, folder)
   if (all.length === 0)
-    throw new DpsError('FAILED_PRECONDITION', 'no folder is synced', { hint: ADD_HINT })
+    throw new DpsError('FAILED_PRECONDITION', 'no folders are being synced', { hint: ADD_HINT })
   const { expectAnswer, Messenger, PairSync } = await import('../../sync/index.js')
   // Report the status to the drive, because under cron there is no daemon to raise alerts. Skip
   // this for a remote node, which would mistake the pairs for its own.
@@ -69,7 +69,7 @@ async function runPairs(
   for (const pair of all) {
     if (pair.isPaused && !dryRun) {
       context.noteAsIs(
-        `${pairTitle(pair)} is paused; ${context.hint(`go on with: dps-node sync resume ${pairWord(pair)}`)}`,
+        `${pairTitle(pair)} is paused; ${context.hint(`resume it with: dps-node sync resume ${pairWord(pair)}`)}`,
       )
       if (context.json) context.value(statusJson(pair, files.readStatus(pair.id), 'paused'))
       codes.push(folder === undefined ? EXIT_PARTLY : 1)
@@ -114,7 +114,7 @@ async function runPair(context: CommandContext, sync: PairSync): Promise<number>
     if (progress) onProgress(progress)
   }
   bar.start(shown(tilde(pair.local)))
-  bar.waiting(`looking at ${shown(tilde(pair.local))}`)
+  bar.waiting(`scanning ${shown(tilde(pair.local))}`)
   const pass = () => sync.pass({ signal, isFull: true, onStep, onProgress, onWait })
   let report: PassReport = await pass()
   for (
@@ -127,7 +127,7 @@ async function runPair(context: CommandContext, sync: PairSync): Promise<number>
   const status = files.readStatus(pair.id)
   if (context.json) context.value({ ...statusJson(pair, status, status.state), changes: done })
   else {
-    const changes = `${count(done.local, 'change')} here, ${grouped(done.remote)} in the drive`
+    const changes = `${count(done.local, 'change')} locally, ${grouped(done.remote)} in the drive`
     const state = status.state === 'syncing' ? 'some files keep changing' : status.state
     context.line(`${pairTitle(pair)}: ${state}; ${changes}; ${countsText(status)}`)
     for (const line of detailsOf(context, pair, status)) context.line(`  ${line}`)
@@ -149,7 +149,7 @@ async function showPlan(context: CommandContext, sync: PairSync): Promise<number
     context.noteAsIs(`warning: can't be synced: ${path}: ${reason}`)
   if (halt)
     context.noteAsIs(
-      `warning: ${needsPlanConfirmation(halt) ? 'it would ask first' : 'it would stop'}: ${haltMessage(halt)}`,
+      `warning: ${needsPlanConfirmation(halt) ? 'sync would ask for confirmation' : 'sync would stop'}: ${haltMessage(halt)}`,
     )
   context.note(`${count(changes, 'change')} would be made; this was a dry run`)
   return halt && !needsPlanConfirmation(halt) ? 1 : 0

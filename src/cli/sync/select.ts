@@ -17,8 +17,8 @@ export const ADD_HINT = 'add one with: dps-node sync add ~/Documents /documents'
 export function pairFilesOf({ remote, settings }: CommandContext): PairFiles {
   if (remote === undefined) return new PairFiles(settings.dataDir)
   throw usageError(
-    `sync works on a node or a device, not through ${remote.url}`,
-    'make this computer a device; on the node, run: dps-node device invite',
+    `sync must run on a node or device, and can't be used through ${remote.url}`,
+    'set up this computer as a device; on the node, run: dps-node device invite',
   )
 }
 
@@ -63,16 +63,16 @@ export function selectPairs(context: CommandContext, folder: Operand): SyncPair[
   const found =
     byLocal.length > 0 ? byLocal : pairs.filter(({ remote }) => remote === remotePath(given))
   if (found.length === 1) return found
-  const hint = 'list the pairs with: dps-node sync ls'
+  const hint = 'list the synced folders with: dps-node sync ls'
   if (found.length > 1)
     throw usageError(
       `several local folders are synced with ${given}`,
-      `name the local one; ${hint}`,
+      `specify the local folder instead; ${hint}`,
     )
   const above = pairs.find(({ local }) => isWithin(path, local))
   const what = above
-    ? `${given} is only a part of the pair ${tilde(above.local)}`
-    : `${given} is not synced`
+    ? `${given} is only a subfolder of the synced folder ${tilde(above.local)}`
+    : `${given} is not a synced folder`
   throw new DpsError('NOT_FOUND', what, { hint })
 }
 

@@ -34,7 +34,7 @@ const EXAMPLES = 10
 const DAEMON_MS = 6_000
 /** Maximum age of a progress report. An older one comes from a pass that has finished or hung. */
 const PROGRESS_MS = 15_000
-const FROZEN = 'dps-node is running here, but does not answer; end it and start it again'
+const FROZEN = 'dps-node is running but not responding; stop it and start it again'
 
 interface PairView {
   pair: SyncPair
@@ -110,7 +110,7 @@ export const syncList: CliCommand = async (context) => {
   const views = await viewsOf(context)
   if (context.json)
     for (const { pair, state } of views) context.value({ ...settingsJson(pair), state })
-  else if (views.length === 0) context.note(`no folder is synced; ${ADD_HINT}`)
+  else if (views.length === 0) context.note(`no folders are being synced; ${ADD_HINT}`)
   else {
     const rows = views.map(({ pair, state }) => {
       return [
@@ -131,7 +131,7 @@ export const syncList: CliCommand = async (context) => {
  */
 export const syncStatus: CliCommand = async (context, [folder]) => {
   const views = await viewsOf(context, folder)
-  if (views.length === 0 && !context.json) context.note(`no folder is synced; ${ADD_HINT}`)
+  if (views.length === 0 && !context.json) context.note(`no folders are being synced; ${ADD_HINT}`)
   for (const [at, { pair, status, state }] of views.entries()) {
     if (context.json) {
       context.value(statusJson(pair, status, state))
@@ -143,7 +143,7 @@ export const syncStatus: CliCommand = async (context, [folder]) => {
     const last = syncedAtMs === 0 ? 'never synced' : `last synced ${localTime(syncedAtMs)}`
     context.line(`  ${state}: ${countsText(status)}${state === 'synced' ? '' : `; ${last}`}`)
     if (state === 'not running')
-      context.line(`  ${context.hint('to sync all the time, start it with: dps-node')}`)
+      context.line(`  ${context.hint('to sync continuously, start it with: dps-node')}`)
     for (const line of detailsOf(context, pair, status)) context.line(`  ${line}`)
   }
   const statuses = views.filter(({ pair }) => !pair.isPaused).map(({ status }) => status)
@@ -172,7 +172,7 @@ export const syncConflicts: CliCommand = async (context, [folder]) => {
   const hasAny = views.some(({ status }) => status.conflictCount > 0)
   context.note(
     hasAny
-      ? 'keep what you need of each copy, then remove or rename it'
+      ? 'keep what you need from each conflict copy, then remove or rename it'
       : 'there are no conflict copies',
   )
 }
@@ -207,7 +207,7 @@ export function detailsOf(context: CommandContext, pair: SyncPair, status: SyncS
   const { message, halt, diverged, problems, problemCount, conflicts, conflictCount } = status
   const some = (lines: string[], total: number) => {
     const named = context.verbose ? lines : lines.slice(0, EXAMPLES)
-    const more = `and ${grouped(total - named.length)} more${context.verbose ? '' : ', which --verbose names'}`
+    const more = `and ${grouped(total - named.length)} more${context.verbose ? '' : '; use --verbose to list them'}`
     return total > named.length ? [...named, more] : named
   }
   return [
@@ -226,7 +226,7 @@ export function detailsOf(context: CommandContext, pair: SyncPair, status: SyncS
 }
 
 function divergedText(context: CommandContext, pair: SyncPair, files: number): string {
-  const where = pair.direction === 'upload-only' ? 'in the drive' : 'here'
-  const how = `to get ${files === 1 ? 'it' : 'them'} back, run: dps-node sync rm ${pairWord(pair)}, and add the pair again`
-  return `${count(files, 'file')} changed or removed ${where}, which this pair leaves so; ${context.hint(how)}`
+  const where = pair.direction === 'upload-only' ? 'in the drive' : 'locally'
+  const how = `to restore ${files === 1 ? 'it' : 'them'}, run: dps-node sync rm ${pairWord(pair)}, then add the folder again`
+  return `${count(files, 'file')} changed or removed ${where}, which one-way sync does not undo; ${context.hint(how)}`
 }

@@ -27,13 +27,13 @@ export async function givenAddress({ io }: CommandContext, location: unknown, op
       Promise.reject(localError(endpointCa, error)),
     ))
   if (location === '')
-    throw usageError('the location is empty', 'give s3://BUCKET/PREFIX, or a folder')
+    throw usageError('the location is empty', 'specify s3://BUCKET/PREFIX or a folder')
   // A single letter before a colon is a Windows drive letter, not a URL scheme.
   const isFolder = typeof location === 'string' && !/^[a-z][a-z\d]+:/i.test(location)
   if (isFolder && (endpoint || region || ca)) {
     throw usageError(
-      `${location} is a folder, which has no endpoint or region`,
-      'write a bucket as s3://BUCKET/PREFIX',
+      `${location} is a folder, so an endpoint or region can't be used with it`,
+      'to use a bucket, specify it as s3://BUCKET/PREFIX',
     )
   }
   return {
@@ -76,7 +76,7 @@ export async function loginOf(context: CommandContext): Promise<VaultLogin> {
     return { accessKeyId, secretAccessKey, ...(sessionToken && { sessionToken }) }
   if (!isAsked(context))
     throw usageError(
-      'the S3 store needs an access key',
+      'an S3 access key is required',
       'set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY',
     )
   return {
@@ -89,10 +89,12 @@ export async function loginOf(context: CommandContext): Promise<VaultLogin> {
 export async function wordsOf(context: CommandContext): Promise<string> {
   const isComplete = (text: string) =>
     (text.match(/\p{L}+/gu)?.length ?? 0) >= WORDS || text.length > WORDS_CHARS_MAX
-  const words = await answerTo(context, `The ${WORDS} words of the vault: `, { isComplete })
+  const words = await answerTo(context, `Enter the vault's ${WORDS} recovery words: `, {
+    isComplete,
+  })
   if (words !== '') return isAsked(context) ? corrected(context, words) : words
   throw usageError(
-    `the ${WORDS} words of the vault are needed`,
+    `the vault's ${WORDS} recovery words are required`,
     'type them at the prompt, or pass them on stdin',
   )
 }
@@ -109,7 +111,7 @@ async function corrected(context: CommandContext, text: string): Promise<string>
       return words.join(' ')
     } catch (error) {
       if (words.length !== WORDS) throw error
-      const prompt = `${toDpsError(error).message}\nType the number and the right word, as in "7 apple": `
+      const prompt = `${toDpsError(error).message}\nEnter the word's number and the correct word, as in "7 apple": `
       const [, number, word] = /^(\d+)\W+(\w+)$/.exec(await answerTo(context, prompt)) ?? []
       if (words[Number(number) - 1] === undefined) throw error
       words[Number(number) - 1] = word!

@@ -46,7 +46,7 @@ async function withVault(
     for (const warning of warnings) context.noteAsIs(`warning: ${warning}`)
     if (vault.repository.store.hidesVersions) {
       context.note(
-        "warning: this access key may not list versions, so it can't see what an intruder has deleted",
+        "warning: this access key isn't allowed to list object versions, so it can't see objects that an attacker may have deleted",
       )
     }
     const exitCode = await use(vault).finally(() => vault.close())
@@ -89,7 +89,7 @@ export const vaultSnapshots: CliCommand = (context, [place], options) =>
     ]
     if (context.json) for (const snapshot of snapshots) context.value(snapshotJson(snapshot))
     else context.table(snapshots.map(rowOf), 4)
-    if (snapshots.length === 0) context.note('the vault has no snapshot yet')
+    if (snapshots.length === 0) context.note('the vault has no snapshots yet')
     return 0
   })
 
@@ -103,7 +103,7 @@ export const vaultRestore: CliCommand = async (context, [place, given = []], opt
   if (options.unnamed && wanted.length > 0) {
     throw new DpsError(
       'INVALID_ARGUMENT',
-      '--unnamed takes no paths, because these files have none',
+      "--unnamed can't be combined with paths, because unnamed files have none",
     )
   }
   await requireParentFolder(out)
@@ -115,21 +115,21 @@ export const vaultRestore: CliCommand = async (context, [place, given = []], opt
     // Print the snapshot's date. We can't detect whether the store is hiding a newer snapshot, but
     // the user can.
     if (context.json) context.value({ event: 'snapshot', ...snapshotJson(snapshot) })
-    else
-      context.line(`restoring the snapshot ${snapshot.id} of ${localTime(snapshot.block.timeMs)}`)
+    else context.line(`restoring snapshot ${snapshot.id} from ${localTime(snapshot.block.timeMs)}`)
     if (snapshot.excludedPaths !== undefined)
-      context.noteAsIs(`it excludes ${shown(snapshot.excludedPaths.join(', '))}`)
+      context.noteAsIs(`this snapshot excludes ${shown(snapshot.excludedPaths.join(', '))}`)
     const whole = vault.snapshots.findLast(
       ({ missing, sequence }) => missing.length === 0 && sequence <= snapshot.sequence,
     )
     if (snapshot.missing.length > 0 && whole !== undefined) {
       context.noteAsIs(
-        `warning: it is incomplete. The last complete one is of ${localTime(whole.block.timeMs)}: --snapshot ${whole.id}`,
+        `warning: this snapshot is incomplete. The last complete one is from ${localTime(whole.block.timeMs)}; to restore it, use --snapshot ${whole.id}`,
       )
     }
     const covered = coveredPaths(wanted.length > 0 ? wanted : ['/'], snapshot)
     const absent = covered.filter((path) => snapshot.missing.includes(path))
-    for (const path of absent) context.noteAsIs(`warning: ${path} did not exist then`)
+    for (const path of absent)
+      context.noteAsIs(`warning: ${path} did not exist when the snapshot was taken`)
     const { snapshotFiles } = await import('../../recovery/index.js')
     const threads = await newThreads(context)
     const files = await snapshotFiles(vault, snapshot, { signal: context.signal, threads })
@@ -140,7 +140,7 @@ export const vaultRestore: CliCommand = async (context, [place, given = []], opt
     const { size: damagedPacks } = vault.repository.damaged
     if (damagedPacks > 0)
       context.noteAsIs(
-        `warning: found damage in ${count(damagedPacks, 'pack')} of the vault, and saved what was intact`,
+        `warning: found ${count(damagedPacks, 'damaged pack')} in the vault; the intact data was restored`,
       )
     return Math.max(writer.report(), absent.length > 0 ? EXIT_PARTLY : 0)
   })
@@ -160,21 +160,21 @@ async function restoreUnnamed(
   const threads = await newThreads(context)
   const { files, ...found } = await findUnnamedFiles(vault, { signal: context.signal, threads })
   if (context.json) context.value({ event: 'unnamed', ...found })
-  else context.line('restoring the cold files that no snapshot lists, named by their CIDs')
+  else context.line('restoring the cold files that are not in any snapshot, named by their CIDs')
   const writer = new SavedFilesWriter(context, files, out)
   await writer.write(['/']).finally(() => threads.close())
   if (found.parts > 0) {
     context.noteAsIs(
-      `${count(found.parts, 'file')} ending in ${PART_SUFFIX} may be incomplete: such a file is either a piece of a large file or of an unfinished upload, or a whole file that was edited in place or uploaded in parts. The vault doesn't record which, nor the order of the pieces`,
+      `${count(found.parts, 'file')} ending in ${PART_SUFFIX} may be incomplete: each is either a piece of a large file or unfinished upload, or a complete file that was edited in place or uploaded in parts. The vault doesn't record which, or the order of the pieces`,
     )
   }
   if (found.unreadable > 0)
     context.noteAsIs(
-      `warning: ${count(found.unreadable, 'cold file')} can't be restored: purged, or in packs that are damaged or can't be read now`,
+      `warning: ${count(found.unreadable, 'cold file')} can't be restored: the data was purged, or is in packs that are damaged or currently unreadable`,
     )
   if (found.hasUnreadableLists)
     context.noteAsIs(
-      "warning: a list of cold files can't be read, so the vault may have more of them",
+      "warning: a list of cold files can't be read, so the vault may contain more files than were restored",
     )
   return Math.max(
     writer.report(),
@@ -185,7 +185,7 @@ async function restoreUnnamed(
 async function newThreads(context: CommandContext): Promise<RunThreads> {
   const { RunThreads } = await import('../../vault/index.js')
   return new RunThreads(join(packageDir(), 'dist'), (reason) =>
-    context.noteAsIs(`warning: ${reason}; going on without threads`),
+    context.noteAsIs(`warning: ${reason}; continuing without worker threads`),
   )
 }
 
@@ -204,9 +204,9 @@ function coveredPaths(
     if (excluded !== undefined) {
       throw new DpsError(
         'NOT_FOUND',
-        `the snapshot doesn't have ${path}, because it excludes ${excluded}`,
+        `the snapshot doesn't contain ${path}, because it excludes ${excluded}`,
         {
-          hint: 'an earlier one may have it; list them with: dps-node vault snapshots LOCATION',
+          hint: 'an earlier snapshot may contain it; list the snapshots with: dps-node vault snapshots LOCATION',
         },
       )
     }
@@ -214,7 +214,10 @@ function coveredPaths(
       ? [path]
       : paths.filter((top) => isWithin(top, path))
     if (parts.length > 0) return parts
-    throw new DpsError('NOT_FOUND', `the snapshot doesn't have ${path}, only ${paths.join(', ')}`)
+    throw new DpsError(
+      'NOT_FOUND',
+      `the snapshot doesn't contain ${path}; it only covers ${paths.join(', ')}`,
+    )
   })
   return [...new Set(all)].filter(
     (path) => !all.some((other) => other !== path && isWithin(path, other)),
@@ -223,18 +226,18 @@ function coveredPaths(
 
 async function noteOmissions(context: CommandContext): Promise<void> {
   const { NOT_IN_A_VAULT } = await import('../../vault/index.js')
-  context.note('a vault lacks these, so they are not back:')
+  context.note('the following are not stored in a vault, so they were not restored:')
   for (const omission of Object.values(NOT_IN_A_VAULT)) context.noteAsIs(`  - ${omission}`)
-  context.note('give each person a new password: dps-node user set NAME --new-password')
-  context.note('pair each device again. Its files stay, also those newer than the snapshot:')
-  context.note('  1. here: dps-node device invite')
+  context.note('give each user a new password with: dps-node user set NAME --new-password')
+  context.note('connect each device again. Its files are kept, even those newer than the snapshot:')
+  context.note('  1. on this machine: dps-node device invite')
   // These commands run on another machine, so this machine's data directory must not be added to
   // them.
   context.noteAsIs('  2. on the device: dps-node device leave --force')
   context.noteAsIs('  3. with the new code: dps-node device join CODE')
-  context.noteAsIs('  4. go on syncing: dps-node sync resume')
+  context.noteAsIs('  4. resume syncing: dps-node sync resume')
   context.noteAsIs(
-    '  5. for each folder that asks, keep both sides: dps-node sync resume FOLDER --merge',
+    '  5. for each folder that asks for a decision, keep both sides: dps-node sync resume FOLDER --merge',
   )
 }
 
@@ -279,25 +282,27 @@ export const vaultRebuild: CliCommand = async (context, [place], flags) => {
   const { isOverflow } = (await chosenVaults(context, vault))[0]!.summary!
   context.note(
     isOverflow
-      ? 'files can be read now. They stay in the vault, which is the overflow again: the node fetches only those that are kept local'
-      : 'files can be read now. The node fetches them from the vault, also if you stop waiting',
+      ? 'the files are now readable. They remain in the vault, which is the overflow vault again; the node only downloads files that must be kept locally'
+      : 'the files are now readable. The node is downloading them from the vault, and will continue even if you stop waiting',
   )
   for (const path of excludedPaths) {
     context.note(
-      `the snapshot excludes ${shown(path)}, so the files there are listed without their content. Put them again, or remove them: dps-node repair give-up ${shellWord(path)}`,
+      `the snapshot excludes ${shown(path)}, so its files are listed but their contents are missing. Upload them again, or remove them with: dps-node repair give-up ${shellWord(path)}`,
     )
   }
   await noteOmissions(context)
-  context.note(`unless this is a rehearsal, go on making copies: dps-node vault take-over ${vault}`)
+  context.note(`unless this is a rehearsal, resume backups with: dps-node vault take-over ${vault}`)
   if (isOverflow)
-    context.note('until then no files move there, so writes stop when the disks are full')
+    context.note(
+      'until then, no files are moved to the vault, so writes will fail once the disks are full',
+    )
   const { problemCount } = await runTask(context, vault, 'recall')
   if (context.json) context.value({ event: 'summary', missing: problemCount })
   else
     context.line(
       problemCount === 0
-        ? `all files are back${exceptText(rebuilt)}; cold ones stay in the vault`
-        : `${count(problemCount, 'file')} not restored`,
+        ? `restored all files${exceptText(rebuilt)}; cold files remain in the vault`
+        : `${count(problemCount, 'file')} could not be restored`,
     )
   return problemCount + warnings.length > 0 ? EXIT_PARTLY : 0
 }

@@ -12,7 +12,7 @@ import { chosenVaults } from './status.js'
 const SETUP_TIMEOUT_MS = 12 * HOUR_MS
 const WORDS_PER_LINE = 4
 const KEEP_THEM =
-  'Without them, nobody can restore the files. Keep them on paper, in another building, with the location and its login.'
+  "Without them, nobody can restore the files. Keep them on paper in another building, along with the vault's location and credentials."
 /**
  * Escape sequences that enter and leave the terminal's alternate screen, whose text is not saved in
  * the scrollback.
@@ -51,7 +51,7 @@ async function confirmExclusions(context: CommandContext, name: string, flags: O
   if (excludedPaths.length === 0) {
     throw new DpsError(
       'FAILED_PRECONDITION',
-      `the node runs an older dps-node, and has ignored --except: the vault '${name}' still backs up these folders`,
+      `the node is running an older version of dps-node and ignored --except, so the vault '${name}' still backs up these folders`,
       { hint: `update and restart it, then run: dps-node vault set ${name} --except FOLDER` },
     )
   }
@@ -60,10 +60,10 @@ async function confirmExclusions(context: CommandContext, name: string, flags: O
 
 function noteOverflow(context: CommandContext): void {
   context.note(
-    'when the disks fill, the files that were used least recently move to this vault. It then has their only copy, and is no backup of them: for that, add a second vault',
+    'when the disks fill up, the least recently used files move to this vault. It then holds their only copy, so it is not a backup of them; to back them up, add a second vault',
   )
   context.note(
-    'providers charge for downloads. Each byte that moves is read back once, and again whenever you read its file',
+    'providers charge for downloads. Data that moves to the vault is downloaded once to verify it, and again whenever you read the file',
   )
 }
 
@@ -82,7 +82,7 @@ export const vaultAdd: CliCommand = async (context, [given, place], flags) => {
   const call = { signal: context.signal, timeoutMs: SETUP_TIMEOUT_MS }
   const isPerson = isAsked(context) && context.err.isTTY
   const giveUp = (error: unknown) => {
-    context.note('no vault was added; the next attempt has other words')
+    context.note('no vault was added; the next attempt will use different recovery words')
     throw error
   }
   if (isPerson) {
@@ -96,16 +96,19 @@ export const vaultAdd: CliCommand = async (context, [given, place], flags) => {
   if (context.json) context.value({ event: 'added', name, location: options.location, words })
   else if (isPerson) context.line(`added the vault ${name}`)
   else context.line(words)
-  if (!isPerson) context.note(`write these 24 words down: they are never shown again. ${KEEP_THEM}`)
+  if (!isPerson)
+    context.note(`write down these 24 recovery words; they will not be shown again. ${KEEP_THEM}`)
   if (options.isOverflow && !isPerson) noteOverflow(context)
   if (isOnOwnDisk)
     context.note(
-      'warning: the folder is on a disk of the node itself: if that fails, both are gone',
+      "warning: this folder is on one of the node's own disks; if that disk fails, you lose both the files and the backup",
     )
   if (options.login?.sessionToken)
-    context.note('warning: this login is temporary (AWS_SESSION_TOKEN); copies stop when it ends')
+    context.note(
+      'warning: these credentials are temporary (AWS_SESSION_TOKEN); backups will stop when they expire',
+    )
   await confirmExclusions(context, name, flags)
-  context.note(`the first copy begins now; wait for it with: dps-node vault run ${name}`)
+  context.note(`the first backup is starting now; to wait for it, run: dps-node vault run ${name}`)
 }
 
 /**
@@ -119,14 +122,14 @@ async function confirmWords(context: CommandContext, words: readonly string[]): 
   const rows = Array.from({ length: words.length / WORDS_PER_LINE }, () =>
     numbered.splice(0, WORDS_PER_LINE),
   )
-  let lead = 'Write these 24 words down. They are never shown again.'
+  let lead = 'Write down these 24 recovery words. They will not be shown again.'
   for (
     let isRight = false;
     !isRight;
-    lead = 'That was not the word. Compare your paper with this list.'
+    lead = 'That word was incorrect. Check what you wrote down against this list.'
   ) {
     context.err.write(`${SCREEN.enter}${lead}\n${KEEP_THEM}\n\n${columns(rows).join('\n')}\n\n`)
-    await answerTo(context, 'Press Enter when they are on paper. ').finally(() =>
+    await answerTo(context, 'Press Enter when you have written them down. ').finally(() =>
       context.err.write(SCREEN.leave),
     )
     isRight = await knowsWords(context, words)
@@ -157,7 +160,10 @@ export const vaultSet: CliCommand = async (context, [name], flags) => {
       .flat()
       .every((value) => value === undefined)
   ) {
-    throw usageError('nothing to change', 'see the options: dps-node vault set --help')
+    throw usageError(
+      'nothing to change',
+      'for the available options, see: dps-node vault set --help',
+    )
   }
   await client.vaults.setVault(
     { name: String(name), options },
@@ -170,7 +176,7 @@ export const vaultSet: CliCommand = async (context, [name], flags) => {
   if (options.isOverflow) noteOverflow(context)
   if (options.isOverflow === false)
     context.note(
-      'the files that have moved there come back as far as the disks have room, which downloads them; see: dps-node vault status',
+      'files that were moved to the vault will be downloaded again, as far as free space allows; see: dps-node vault status',
     )
 }
 
@@ -180,7 +186,7 @@ export const vaultRemove: CliCommand = async (context, [name]) => {
   await client.vaults.removeVault({ name: String(name) }, { signal: context.signal })
   if (context.json) context.value({ event: 'removed', name })
   else context.line(`removed the vault ${shown(String(name))}`)
-  context.note('its snapshots stay where they are, and its words still restore them')
+  context.note('its snapshots were not deleted, and can still be restored with its recovery words')
 }
 
 /**
@@ -202,9 +208,9 @@ export const vaultTakeOver: CliCommand = async (context, [name, place], flags) =
     timeoutMs: SETUP_TIMEOUT_MS,
   })
   if (context.json) context.value({ event: 'takenOver', name })
-  else context.line(`this cluster now copies to the vault ${shown(String(name))}`)
+  else context.line(`this cluster now backs up to the vault ${shown(String(name))}`)
   await confirmExclusions(context, String(name), flags)
-  context.note('its settings come from a snapshot; check them: dps-node vault status')
+  context.note('its settings were restored from a snapshot; check them with: dps-node vault status')
   if (place !== undefined) noteMove(context, String(name))
 }
 
@@ -214,6 +220,6 @@ export const vaultTakeOver: CliCommand = async (context, [name, place], flags) =
  */
 function noteMove(context: CommandContext, name: string): void {
   context.note(
-    `if this is a copy, keep the original until this finds no damage: dps-node vault check ${name} --all`,
+    `if this is a copy, keep the original until this check passes: dps-node vault check ${name} --all`,
   )
 }

@@ -8,12 +8,12 @@ import { count, grouped, humanBytes, humanTime, localTime, shown } from '../outp
 const ADD_ONE = 'add one with: dps-node vault add NAME s3://BUCKET/PREFIX'
 
 const DOING: Record<string, string> = {
-  backup: 'copying',
+  backup: 'backing up',
   check: 'checking',
   prune: 'pruning',
   lock: 'renewing locks',
-  cool: 'moving cold files and reading them back',
-  recall: 'fetching files',
+  cool: 'moving files to cold storage and verifying them',
+  recall: 'downloading files',
 }
 
 async function allVaults(context: CommandContext): Promise<VaultDetails[]> {
@@ -35,7 +35,7 @@ export async function chosenVaults(
   if (chosen.length > 0) return chosen
   throw new DpsError(
     'NOT_FOUND',
-    name === undefined ? 'there is no vault' : `there is no vault '${name}'`,
+    name === undefined ? 'no vaults are set up' : `there is no vault '${name}'`,
     {
       hint: all.length === 0 ? ADD_ONE : 'list the vaults with: dps-node vault ls',
     },
@@ -54,7 +54,7 @@ export const vaultList: CliCommand = async (context) => {
   ]
   if (context.json) for (const vault of vaults) context.value(detailsJson(vault))
   else context.table(vaults.map(rowOf), 1)
-  if (vaults.length === 0) context.note(`there is no vault; ${ADD_ONE}`)
+  if (vaults.length === 0) context.note(`no vaults are set up; ${ADD_ONE}`)
 }
 
 /**
@@ -63,7 +63,7 @@ export const vaultList: CliCommand = async (context) => {
  */
 export const vaultStatus: CliCommand = async (context, [name]) => {
   const vaults = await (name === undefined ? allVaults(context) : chosenVaults(context, name))
-  if (vaults.length === 0) context.note(`there is no vault; ${ADD_ONE}`)
+  if (vaults.length === 0) context.note(`no vaults are set up; ${ADD_ONE}`)
   for (const vault of vaults) {
     if (context.json) context.value(detailsJson(vault))
     else {
@@ -85,12 +85,12 @@ function screen(context: CommandContext, vault: VaultDetails): void {
   row('Folders', paths.join(', '))
   if (vault.excludedPaths.length > 0) row('Excluded', vault.excludedPaths.join(', '))
   row(
-    'Complete copy',
+    'Last backup',
     completeAtMs === 0
-      ? 'none yet'
-      : `${moment(completeAtMs)}${exceptText(vault.summary!)}${isCurrent ? '' : ', behind the last seal'}`,
+      ? 'no complete backup yet'
+      : `${moment(completeAtMs)}${exceptText(vault.summary!)}${isCurrent ? '' : ', with newer changes pending'}`,
   )
-  row('Restore tried', checkedAtMs === 0 ? 'not yet' : moment(checkedAtMs))
+  row('Restore tested', checkedAtMs === 0 ? 'not yet' : moment(checkedAtMs))
   row('Size', `${humanBytes(storedBytes)}, ${count(vault.snapshots, 'snapshot')}`)
   if (vault.summary!.isOverflow) row('Overflow', overflowText(vault.summary!))
   if (coldBytes > 0) row('Cold', coldText(vault.summary!))
@@ -121,20 +121,20 @@ function screen(context: CommandContext, vault: VaultDetails): void {
 
 /** Describes the progress of a running vault task, for example `backing up: 1.5 GiB so far`. */
 export function activityText({ task, doneBytes, notice }: VaultProgress): string {
-  return `${DOING[task] ?? task}: ${humanBytes(doneBytes)} so far${notice && '; waiting for the store'}`
+  return `${DOING[task] ?? task}: ${humanBytes(doneBytes)} so far${notice && '; waiting for the storage service'}`
 }
 
 /** Returns the one-line summary of a vault that the `status` command shows. */
 export function summaryText(summary: VaultSummary): string {
   const { name, checkedAtMs, coldBytes } = summary
-  const tried = checkedAtMs === 0 ? 'no restore tried yet' : `restore tried ${ago(checkedAtMs)}`
+  const tried = checkedAtMs === 0 ? 'restore not tested yet' : `restore tested ${ago(checkedAtMs)}`
   return `${name}: ${copyText(summary)}, ${tried}${coldBytes > 0 ? `; ${coldText(summary)}` : ''}`
 }
 
 function copyText(summary: VaultSummary): string {
   const { completeAtMs } = summary
-  if (completeAtMs === 0) return 'no complete copy yet'
-  return `complete copy of ${ago(completeAtMs)}${exceptText(summary)}`
+  if (completeAtMs === 0) return 'no complete backup yet'
+  return `last complete backup ${ago(completeAtMs)}${exceptText(summary)}`
 }
 
 /**
@@ -148,8 +148,8 @@ export function exceptText({ excludedPaths = [] }: { excludedPaths?: string[] | 
 /** Describes whether files can currently move to the overflow vault when the disks fill up. */
 export function overflowText({ name, takesOverflow }: VaultSummary): string {
   return takesOverflow
-    ? `files move to ${name} when the disks fill; its room is not known`
-    : `no files can move to ${name} now, so only the room on the disks is free`
+    ? `files move to ${name} when the disks fill up; its capacity is unknown`
+    : `files can't move to ${name} right now, so only the free space on the disks is available`
 }
 
 /**
@@ -161,8 +161,8 @@ export function coldText(summary: VaultSummary): string {
   const parts = summary.coldSegments > 0 ? ' and parts of others' : ''
   const what = coldFiles > 0 ? `${count(coldFiles, 'file')}${parts}` : 'parts of large files'
   const facts = [
-    `${what} (${humanBytes(coldBytes)}) only there`,
-    coldBackup === '' ? 'with no backup' : `except for what ${coldBackup} has copied`,
+    `${what} (${humanBytes(coldBytes)}) stored only in this vault`,
+    coldBackup === '' ? 'with no backup' : `apart from any backup in ${coldBackup}`,
     lostColdFiles > 0 && `${grouped(lostColdFiles)} lost`,
     unavailableColdFiles > 0 && `${grouped(unavailableColdFiles)} unavailable`,
   ]

@@ -80,19 +80,23 @@ async function runConfirmed(
   else if (first.confirmation === '') return first
   for (const loss of first.losses) {
     if (context.json) context.value({ event: 'loss', name, what: loss })
-    else context.line(shown(`${name}: ${first.plan ? 'would give up: ' : ''}${loss}`))
+    else context.line(shown(`${name}: ${first.plan ? 'would discard: ' : ''}${loss}`))
   }
   if (first.plan !== undefined) return first
   await confirmLoss(context, {
-    warning: `the vault ${name} will lose for good what is listed, and the bytes that only this needs`,
+    warning: `the vault ${name} will permanently lose the items listed above, and any data that only they use`,
     force: options.yes === true,
-    hint: 'to go on without a terminal, add: --yes',
+    hint: 'to continue without a terminal, add --yes',
   })
   const second = await runTask(context, name, task, options, first.confirmation)
   if (second.confirmation === '') return second
-  throw new DpsError('ABORTED', 'the vault has changed since that list, so nothing was deleted', {
-    hint: 'try again',
-  })
+  throw new DpsError(
+    'ABORTED',
+    'the vault has changed since the list was made, so nothing was deleted',
+    {
+      hint: 'try again',
+    },
+  )
 }
 
 function printPlan(
@@ -175,7 +179,7 @@ function taskCommand(
 export const vaultRun = taskCommand(
   'backup',
   ({ snapshotId, isComplete, files, uploadedBytes, storedBytes }, vault) => ({
-    text: `snapshot ${snapshotId} is ${isComplete ? `complete${exceptText(vault)}` : 'incomplete'}; the vault has ${humanBytes(storedBytes)}`,
+    text: `snapshot ${snapshotId} is ${isComplete ? `complete${exceptText(vault)}` : 'incomplete'}; the vault holds ${humanBytes(storedBytes)}`,
     fields: { snapshot: snapshotId, complete: isComplete, files, uploadedBytes, storedBytes },
   }),
 )
@@ -189,14 +193,14 @@ export const vaultCheck = taskCommand('check', (report) => {
   const fields = { ok: isClean(report) && report.isComplete, files, packs, checkedPacks }
   if (isClean(report) && !report.isComplete) {
     const text =
-      report.snapshotId === '' ? 'there is no snapshot yet' : 'the newest snapshot is incomplete'
+      report.snapshotId === '' ? 'there are no snapshots yet' : 'the newest snapshot is incomplete'
     return { text, fields, isPartial: true }
   }
-  const done = `restored ${count(files, 'file')} on trial, and read ${grouped(checkedPacks)} of ${count(packs, 'pack')}`
+  const done = `test-restored ${count(files, 'file')} and read ${grouped(checkedPacks)} of ${count(packs, 'pack')}`
   return {
     text: isClean(report)
       ? `no damage found; ${done}`
-      : `damaged; ${done}. The next backup copies again what the cluster still has`,
+      : `damage found; ${done}. The next backup will replace any damaged data that the cluster still has`,
     fields,
   }
 })
@@ -232,7 +236,7 @@ const runPrune = taskCommand(
         ? `; Object Lock keeps the rest until about ${localTime(lockedUntilMs)}`
         : ''
     return {
-      text: `dropped ${count(droppedSnapshots, 'snapshot')}, and freed ${humanBytes(freedBytes)}${locked}${held}`,
+      text: `removed ${count(droppedSnapshots, 'snapshot')} and freed ${humanBytes(freedBytes)}${locked}${held}`,
       fields: {
         droppedSnapshots,
         freedBytes,

@@ -88,11 +88,12 @@ function checkShards(dataShards: number, from: readonly Shard[], to: readonly Sh
     dataShards <= DATA_SHARDS_MAX &&
     to.length <= PARITY_SHARDS_MAX &&
     [...from, ...to].every(isNumber)
-  if (!isPossible) throw new DpsError('INVALID_ARGUMENT', 'erasure coding: no such shards')
+  if (!isPossible)
+    throw new DpsError('INVALID_ARGUMENT', 'erasure coding: invalid shard count or shard number')
   const different = new Set(from.map(({ number }) => number)).size
   if (different === dataShards) return
   throw new DpsError(
     'INVALID_ARGUMENT',
-    `erasure coding: ${plural(different, 'shard is', 'shards are')} not enough, ${dataShards} are needed`,
+    `erasure coding: only ${plural(different, 'shard is', 'shards are')} available, but ${dataShards} are needed`,
   )
 }

@@ -250,7 +250,7 @@ export async function buildSlice(
   emit: (block: NewBlock) => Promise<void> | void,
 ): Promise<Slice> {
   const load = async (cid: CID): Promise<Uint8Array> => {
-    throw new DpsError('INTERNAL', `${formatCid(cid)}: a slice shares no manifests`)
+    throw new DpsError('INTERNAL', `${formatCid(cid)}: a slice must not share manifests`)
   }
   const tree = new ComposedTreeBuilder(load, (block) => emit({ ...block, kind: 'manifest' }))
   const add = (chunk: StripedChunk) => tree.add({ ...chunk, level: -1, chunks: 1 })
@@ -300,11 +300,14 @@ export async function rebuildChunk(
     }
   }
   if (found.length < dataShards) {
-    const what = `stripe ${stripe.at} has ${plural(found.length, 'chunk')} left, and ${dataShards} are needed`
+    const what = `stripe ${stripe.at} has only ${plural(found.length, 'chunk')} left, but ${dataShards} are needed`
     throw new DpsError('DATA_LOSS', what)
   }
   const bytes = new Uint8Array(shards[number]!.sizeBytes)
   await rebuildShards(dataShards, found, [{ number, bytes }], options)
   if (digestKey(sha256(bytes)) === key) return bytes
-  throw new DpsError('DATA_LOSS', `${formatCid(cidOf('chunk', lost))} was calculated wrongly`)
+  throw new DpsError(
+    'DATA_LOSS',
+    `${formatCid(cidOf('chunk', lost))} was reconstructed incorrectly`,
+  )
 }

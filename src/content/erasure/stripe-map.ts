@@ -233,7 +233,8 @@ export function decodeStripeMap(bytes: Uint8Array): StripeMap {
   if (bytes.length < HEADER_BYTES || format === undefined) throw malformed('unknown format')
   const code = { data: bytes[1]!, parity: bytes[2]! }
   const count = view.getUint32(3)
-  if (!isErasureCode(code) || count === 0 || count > STRIPED_CHUNKS_MAX) throw malformed('numbers')
+  if (!isErasureCode(code) || count === 0 || count > STRIPED_CHUNKS_MAX)
+    throw malformed('invalid erasure code or chunk count')
   const stripes = stripeCount(code, count)
   const coded = count % code.data === 1 ? stripes - 1 : stripes
   const length = HEADER_BYTES + count * REF_BYTES + coded * code.parity * DIGEST_BYTES

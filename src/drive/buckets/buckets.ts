@@ -139,7 +139,7 @@ export class Buckets {
    */
   async settings(name: string, options: CallOptions = {}): Promise<BucketSettings> {
     const found = bucketIn(await this.#components.metadata.read(options), name)
-    if (found === undefined) throw new DpsError('NOT_FOUND', `there is no bucket ${name}`)
+    if (found === undefined) throw new DpsError('NOT_FOUND', `bucket ${name} does not exist`)
     return settingsIn(found.info)
   }
 
@@ -160,7 +160,7 @@ export class Buckets {
    */
   async create(name: string, options: CallOptions = {}): Promise<void> {
     if ((await this.find(name, options)) !== undefined) {
-      throw new DpsError('ALREADY_EXISTS', `the bucket ${name} exists`)
+      throw new DpsError('ALREADY_EXISTS', `bucket ${name} already exists`)
     }
     await this.#components.namespace.mkdir(pathOfNames([s3BucketName(name)]), {}, options)
   }
@@ -204,7 +204,7 @@ export class Buckets {
     const view = await this.#components.metadata.read(options)
     const found = bucketIn(view, bucket)
     if (found?.info.directoryId === undefined) {
-      throw new DpsError('NOT_FOUND', `there is no bucket ${bucket}`)
+      throw new DpsError('NOT_FOUND', `bucket ${bucket} does not exist`)
     }
     const { directoryId } = found.info
     if (!found.hasKeys) return pageOfFolder(view, directoryId, list, options)
@@ -238,7 +238,7 @@ export class Buckets {
   async open(bucket: string, key: string, options: ContentOpenOptions = {}): Promise<OpenObject> {
     const view = await this.#components.metadata.read(options)
     const found = existingBucket(view, bucket)
-    if (key.endsWith('/') && !found.hasKeys) throw new DpsError('NOT_FOUND', `${key} is no file`)
+    if (key.endsWith('/') && !found.hasKeys) throw new DpsError('NOT_FOUND', `${key} is not a file`)
     const names = namesBelow(found, key).filter((name) => name !== '')
     const object = objectOf(key, fileAt(view, { directoryId: ROOT_DIRECTORY, names }))
     const isVersioned = versioningOf(view, found.info.directoryId!) !== undefined
@@ -417,7 +417,8 @@ function placeOfNew(view: View, bucket: string, key: string) {
 
 async function checkEmpty(source: AsyncIterable<Uint8Array>): Promise<void> {
   for await (const { byteLength } of source) {
-    if (byteLength > 0) throw new DpsError('INVALID_ARGUMENT', 'a folder has no bytes')
+    if (byteLength > 0)
+      throw new DpsError('INVALID_ARGUMENT', 'an object that represents a folder must be empty')
   }
 }
 

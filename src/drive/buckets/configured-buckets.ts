@@ -37,7 +37,7 @@ export function bucketCreator(
 ): Part {
   const wrong = names.find((name) => !BUCKET_NAME.test(name))
   if (wrong !== undefined) {
-    throw new DpsError('INVALID_ARGUMENT', `s3.buckets: ${wrong} can't be the name of a bucket`)
+    throw new DpsError('INVALID_ARGUMENT', `s3.buckets: ${wrong} is not a valid bucket name`)
   }
   const serviceId = 'configured-buckets'
   const log = components.log.child({ component: 's3', service_id: serviceId })
@@ -46,7 +46,7 @@ export function bucketCreator(
     retryMinMs: RETRY_MS_MIN,
     retryMaxMs: RETRY_MS_MAX,
     onError: (err, { retryMs }) =>
-      log.warn({ err, retry_ms: retryMs }, 'could not create the buckets of s3.buckets'),
+      log.warn({ err, retry_ms: retryMs }, 'could not create the buckets listed in s3.buckets'),
   })
   const start = async () => {
     const nextMs = await withDeadline(START_MS, 'buckets', step).catch(() => 0)

@@ -90,7 +90,7 @@ export function namesIn(view: View, bucket: string, key: string): string[] {
  */
 export function existingBucket(view: View, name: string): BucketEntry {
   const found = bucketIn(view, name)
-  if (found === undefined) throw new DpsError('NOT_FOUND', `there is no bucket ${name}`)
+  if (found === undefined) throw new DpsError('NOT_FOUND', `bucket ${name} does not exist`)
   return found
 }
 
@@ -110,7 +110,7 @@ export function namesBelow({ names: [name], hasKeys }: BucketEntry, key: string)
 export function checkFileKey(key: string): void {
   const names = key.replace(/\/$/, '').split('/')
   if (!names.some((name) => ['', '.', '..'].includes(name))) return
-  throw new DpsError('INVALID_ARGUMENT', `${JSON.stringify(key)} can't be the path of a file`)
+  throw new DpsError('INVALID_ARGUMENT', `${JSON.stringify(key)} is not a valid file path`)
 }
 
 /**

@@ -63,7 +63,7 @@ export class ObjectLocks {
    */
   async setForBucket(bucket: string, lock: BucketLock, options: CallOptions = {}): Promise<void> {
     const found = bucketIn(await this.#metadata.read(options), bucket)
-    if (found === undefined) throw new DpsError('NOT_FOUND', `there is no bucket ${bucket}`)
+    if (found === undefined) throw new DpsError('NOT_FOUND', `bucket ${bucket} does not exist`)
     const value = Buffer.from(JSON.stringify(lock))
     const place = { directoryId: ROOT_DIRECTORY, names: found.names }
     const name = S3_LOCK_ATTRIBUTE

@@ -218,8 +218,8 @@ export class PublicBuckets {
       (name) => publicAccessOf(view, name) !== NO_PUBLIC_ACCESS,
     )
     if (names.length === 0) {
-      throw new DpsError('NOT_FOUND', `there is no public bucket ${bucket}`, {
-        hint: 'list them: dps-node s3 public ls',
+      throw new DpsError('NOT_FOUND', `there is no public bucket named ${bucket}`, {
+        hint: 'list the public buckets: dps-node s3 public ls',
       })
     }
     for (const directoryId of names.map((name) => lookUp(view, [name])!.directoryId!)) {
@@ -247,13 +247,14 @@ export class PublicBuckets {
         bytes: Math.max(0, limitBytes - files.bytes - uploads.bytes - past.bytes - history.bytes),
         problem: new DpsError(
           'RESOURCE_EXHAUSTED',
-          `no room for public uploads in ${bucket}: its quota of ${humanBytes(limitBytes)} also counts the trash, earlier versions and unfinished uploads`,
+          `not enough free space for public uploads in ${bucket}: its quota of ${humanBytes(limitBytes)} also counts the trash, earlier versions and unfinished uploads`,
         ),
       }),
     )
     if (beginsUpload && retentionOf(view).lockMs > 0) {
-      const why = 'a locked history would keep the parts of aborted uploads'
-      throw new DpsError('FAILED_PRECONDITION', `uploads in parts need an access key: ${why}`)
+      const why =
+        'the version history is locked, so the parts of aborted uploads could not be deleted'
+      throw new DpsError('FAILED_PRECONDITION', `multipart uploads require an access key: ${why}`)
     }
     return rooms.sort((a, b) => a.bytes - b.bytes)[0]!
   }
@@ -278,7 +279,7 @@ function rightsIn(view: View, bucket: string): PublicRights {
 function directoryOf(view: View, bucket: string): number {
   const directoryId = bucketIn(view, bucket)?.info.directoryId
   if (directoryId !== undefined) return directoryId
-  throw new DpsError('NOT_FOUND', `there is no bucket ${bucket}`)
+  throw new DpsError('NOT_FOUND', `bucket ${bucket} does not exist`)
 }
 
 /**
@@ -291,9 +292,9 @@ function quotasAt(view: View, bucket: string, key: string) {
   const { directoryId } = nearestFolder(view, { directoryId: ROOT_DIRECTORY, names })
   const quotas = quotasAbove(view, directoryId ?? directoryOf(view, bucket))
   if (quotas.length > 0) return quotas
-  const what = `uploads without an access key need a quota, and ${bucket} has none`
+  const what = `uploads without an access key require a quota, but ${bucket} has none`
   throw new DpsError('FAILED_PRECONDITION', what, {
-    hint: `set one: dps-node quota set ${shellWord(pathOfNames(names.slice(0, 1)))} 10GB`,
+    hint: `set a quota: dps-node quota set ${shellWord(pathOfNames(names.slice(0, 1)))} 10GB`,
   })
 }
 

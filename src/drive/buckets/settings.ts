@@ -96,7 +96,7 @@ export async function changeSettings(
   options: CallOptions,
 ): Promise<void> {
   const found = bucketIn(await metadata.read(options), bucket)
-  if (found === undefined) throw new DpsError('NOT_FOUND', `there is no bucket ${bucket}`)
+  if (found === undefined) throw new DpsError('NOT_FOUND', `bucket ${bucket} does not exist`)
   const place = { directoryId: ROOT_DIRECTORY, names: found.names }
   // Each setting has its own attribute, so that concurrent updates of different settings don't
   // overwrite each other.

@@ -92,16 +92,15 @@ export class ObjectVersions {
     const view = await metadata.read(options)
     const { names, info, hasKeys } = found(bucketIn(view, bucket), bucket)
     if (!hasKeys) {
-      throw new DpsError('UNIMPLEMENTED', `${bucket} is a folder, and can't keep versions for ever`)
+      throw new DpsError(
+        'UNIMPLEMENTED',
+        `${bucket} is a folder of the drive, so it does not support S3 versioning`,
+      )
     }
     if (undoWindows(view).windowMs(info.directoryId!) === 0) {
-      throw new DpsError(
-        'FAILED_PRECONDITION',
-        `the cluster keeps no earlier versions in ${bucket}`,
-        {
-          hint: `change this first: dps-node trash keep 7d ${names[0]}`,
-        },
-      )
+      throw new DpsError('FAILED_PRECONDITION', `version history is turned off for ${bucket}`, {
+        hint: `turn it on first: dps-node trash keep 7d ${names[0]}`,
+      })
     }
     const before = versioningOf(view, info.directoryId!) ?? []
     const { appliedIndex: now } = view
@@ -217,7 +216,10 @@ export class ObjectVersions {
         if (!['ABORTED', 'ALREADY_EXISTS'].includes(toDpsError(error).code)) throw error
       }
     }
-    throw new DpsError('ABORTED', `other programs keep changing the versions of ${key}`)
+    throw new DpsError(
+      'ABORTED',
+      `could not delete the version because other clients keep modifying ${key}`,
+    )
   }
 
   /**
@@ -302,5 +304,5 @@ function removalOf({ object, source }: ObjectVersion, heir: number | undefined) 
 
 function found<T>(bucket: T | undefined, name: string): T {
   if (bucket !== undefined) return bucket
-  throw new DpsError('NOT_FOUND', `there is no bucket ${name}`)
+  throw new DpsError('NOT_FOUND', `bucket ${name} does not exist`)
 }

@@ -56,8 +56,8 @@ export class ChunkLists {
  */
 export class TooManyChunks extends DpsError {
   constructor() {
-    super('RESOURCE_EXHAUSTED', 'the node has too little memory for such a large file', {
-      hint: 'try again when other uploads have ended, or ask an admin to raise the setting node.memory',
+    super('RESOURCE_EXHAUSTED', 'the node does not have enough memory for a file this large', {
+      hint: 'try again when other uploads have finished, or ask an admin to increase the node.memory setting',
     })
   }
 }

@@ -128,7 +128,7 @@ export class ChunkedUploads {
   ): Promise<void> {
     const { view, folder, parts, policy } = await this.#find(upload, call)
     if (parts >= CHUNKS_MAX && entryIn(view, folder.id, name) === undefined) {
-      throw new DpsError('INVALID_ARGUMENT', `an upload has at most ${CHUNKS_MAX} chunks`)
+      throw new DpsError('INVALID_ARGUMENT', `an upload can have at most ${CHUNKS_MAX} chunks`)
     }
     const id = idOf(upload)
     const put = (bytes: AsyncIterable<Uint8Array>) =>

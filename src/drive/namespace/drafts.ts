@@ -221,7 +221,7 @@ export class Drafts {
       const found = await this.#find(id, name.file, { ...init, signal })
       const { token = found.token } = name
       if (token !== '' && token !== found.token) {
-        const message = 'the saved part of this upload has changed meanwhile'
+        const message = 'the saved progress of this upload has changed in the meantime'
         throw new DpsError('UNAVAILABLE', message, { reason: 'CONTENT_GONE' })
       }
       const draft = new DraftWriter(
@@ -514,7 +514,7 @@ export class DraftWriter implements ChunkSink {
       }
       await (await write.add(item, written)).outcome.catch((cause) => {
         if (toDpsError(cause).code !== 'NOT_FOUND') throw withoutFigures(cause, write)
-        const hint = 'a purge does that too; send the file again'
+        const hint = 'upload the file again (a purge also cancels uploads)'
         throw new DpsError('ABORTED', 'this upload was cancelled', { cause, hint })
       })
       this.#saved.push({ cid, sizeBytes })

@@ -57,6 +57,9 @@ export class InterruptibleBody {
     const { value } = await withDeadline(SILENCE_MS, 'the upload', next, { signal: this.#signal })
     this.#leftBytes -= value?.length ?? 0
     if (this.#leftBytes >= 0) return value
-    throw new DpsError('INVALID_ARGUMENT', 'more bytes arrived than the upload has left')
+    throw new DpsError(
+      'INVALID_ARGUMENT',
+      'received more data than the declared size of the upload',
+    )
   }
 }

@@ -93,7 +93,7 @@ export async function joinFiles(
     if (toDpsError(cause).code !== 'NOT_FOUND') throw cause
     const now = await components.metadata.read(call)
     if (files.every(({ cid }) => contentOf(now, cid.bytes) !== undefined)) throw cause
-    const message = 'a part of the file was removed meanwhile'
+    const message = 'part of the file was deleted while the file was being assembled'
     throw new DpsError('UNAVAILABLE', message, { cause, reason: 'CONTENT_GONE' })
   }
 }

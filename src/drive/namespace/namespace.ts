@@ -326,7 +326,8 @@ export class Namespace {
       parents ? item : { ...item, expected: 0 },
       call,
     )
-    if (replaced && !parents) throw new DpsError('ALREADY_EXISTS', `${plainPath(path)} exists`)
+    if (replaced && !parents)
+      throw new DpsError('ALREADY_EXISTS', `${plainPath(path)} already exists`)
     return { path: plainPath(path), version, created: !replaced }
   }
 
@@ -754,7 +755,7 @@ function whyNotKept(now: View, path: string, cid: CID): string | undefined {
   if (contentOf(now, cid.bytes) !== undefined) return undefined
   const purge = purgeOf(now, cid.bytes)
   return purge === undefined
-    ? `the cluster no longer keeps this version of ${path}`
+    ? `this version of ${path} is no longer stored`
     : `this version of ${path} was purged on ${new Date(purge.timeMs).toISOString().slice(0, 10)}`
 }
 

@@ -100,7 +100,7 @@ export class LatestRequests {
 
 /** Creates the error with which a request is aborted when a newer request takes over its upload. */
 export function continuedElsewhere(): DpsError {
-  return new DpsError('ABORTED', 'the upload continues on another connection')
+  return new DpsError('ABORTED', 'the upload was resumed on another connection')
 }
 
 /**
@@ -225,8 +225,8 @@ export function unscoped({ caller, ...call }: CallOptions): CallOptions {
 
 /** Creates the NOT_FOUND error for an upload that does not exist or has expired. */
 export function uploadGone(): DpsError {
-  const hint = 'begin it again'
-  return new DpsError('NOT_FOUND', 'this upload does not exist, or has expired', { hint })
+  const hint = 'start the upload again'
+  return new DpsError('NOT_FOUND', 'this upload does not exist or has expired', { hint })
 }
 
 /**
@@ -237,8 +237,11 @@ export function withoutFigures(error: unknown, { caller }: CallOptions): unknown
   const { code, reason } = toDpsError(error)
   if (reason !== 'QUOTA_EXCEEDED' || !caller?.skipsPathCheck) return error
   const hint =
-    'ask an admin for more room. Failed uploads count too; to end them: dps-node quota cancel-uploads FOLDER'
-  return new DpsError(code, 'no room for this upload: a quota is used up', { reason, hint })
+    'ask an admin for more space. Failed uploads also count against the quota; to cancel them, run: dps-node quota cancel-uploads FOLDER'
+  return new DpsError(code, 'not enough free space for this upload: a quota has been reached', {
+    reason,
+    hint,
+  })
 }
 
 async function* nothing(): AsyncGenerator<Uint8Array> {}

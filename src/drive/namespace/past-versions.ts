@@ -491,7 +491,7 @@ export class PastVersions {
       throw new DpsError('FAILED_PRECONDITION', `${path} is not a folder`)
     const isRoot = directoryId === ROOT_DIRECTORY
     if (isRoot && windowMs === undefined) {
-      throw new DpsError('INVALID_ARGUMENT', 'the top folder has no folder above it')
+      throw new DpsError('INVALID_ARGUMENT', 'the root folder has no parent folder to inherit from')
     }
     const after = windowsWith(view, directoryId, windowMs)
     await checkBuckets(view, after, call)
@@ -603,7 +603,7 @@ function isQuotaTrash(view: View, version: NumberedVersion): boolean {
 
 function takesFromHistory({ files, examples }: SealedFiles): DpsError {
   const what = files === 1 ? examples[0] : `${files} files, for example ${examples[0]}`
-  return new DpsError('FAILED_PRECONDITION', `sealed states of the history would lose ${what}`, {
+  return new DpsError('FAILED_PRECONDITION', `the drive's history would lose ${what}`, {
     hint: 'nothing was changed; an admin can force it',
   })
 }
@@ -633,9 +633,13 @@ async function checkBuckets(
     for (const { name, directoryId } of page) {
       if (directoryId === undefined || versioningOf(view, directoryId) === undefined) continue
       if (windows.windowMs(directoryId) > 0) continue
-      throw new DpsError('FAILED_PRECONDITION', `${name} keeps all versions of its objects`, {
-        hint: `give it a short time of its own: dps-node trash keep 1m ${shellWord(pathOfNames([name]))}`,
-      })
+      throw new DpsError(
+        'FAILED_PRECONDITION',
+        `${name} has versioning enabled, so it needs version history`,
+        {
+          hint: `give it its own short retention period: dps-node trash keep 1m ${shellWord(pathOfNames([name]))}`,
+        },
+      )
     }
   }
 }
@@ -663,8 +667,11 @@ const EXPLAINED_MAX = 10
 function keptEntry({ path, timeMs, reason }: UndoStep & { kind: 'keep' }): UndoneEntry {
   const [message, advice] =
     reason === 'shared'
-      ? [`${path} also contains other entries`, 'remove it with all that is in it']
-      : [`the folder of ${path} has no trash`, 'remove it for good']
+      ? [`${path} also contains other entries`, 'to delete it with everything in it, run']
+      : [
+          `the trash is turned off in the folder that contains ${path}`,
+          'to delete it permanently, run',
+        ]
   const error = new DpsError('FAILED_PRECONDITION', message, {
     hint: `${advice}: dps-node rm -r ${shellWord(path)}`,
   })
@@ -695,7 +702,7 @@ async function fromEndedFolder(
 }
 
 function noVersion(path: string, number: number | undefined): DpsError {
-  const what = number === undefined ? 'no past version' : `no past version ${number}`
+  const what = number === undefined ? 'no earlier versions' : `no version ${number}`
   return new DpsError('NOT_FOUND', `${path} has ${what}`, {
     hint:
       number === undefined

@@ -114,6 +114,6 @@ export async function versionsOfPath(
 
 function inRemovedFolder(path: string, folder: string): DpsError {
   return new DpsError('NOT_FOUND', `${path} was in ${folder}, which was removed`, {
-    hint: `bring the folder back: dps-node restore ${shellWord(folder)}`,
+    hint: `restore the folder: dps-node restore ${shellWord(folder)}`,
   })
 }

@@ -63,7 +63,10 @@ export async function putObject(
     // The commit does not check `min-copies`, and a stale view may count copies that no longer
     // exist.
     if (isStale && wanted.strictPolicy !== undefined)
-      throw new DpsError('FAILED_PRECONDITION', 'the policy needs the current state')
+      throw new DpsError(
+        'FAILED_PRECONDITION',
+        'this policy requires an up-to-date view of the cluster state',
+      )
     const item = fileItem(file, place, unsetAttributes('file', nowNs(clock)), options)
     garbageBudget.takeWrite(room, body.length)
     return { item, wanted }

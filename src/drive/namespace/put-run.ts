@@ -378,7 +378,7 @@ export class PutRun {
     const written = await (isKnown
       ? this.#write.addStored(cid, sizeBytes)
       : sink.finish(cid, sizeBytes))
-    if (changed) this.#notice('CHANGED', `${file.path} changed while it was read`, file.path)
+    if (changed) this.#notice('CHANGED', `${file.path} changed while it was being read`, file.path)
     return { ...ingested, ...written, ...(isKnown && { newBytes: 0 }) }
   }
 

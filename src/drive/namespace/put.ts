@@ -104,7 +104,7 @@ function needsUpload(error: unknown): never {
   throw new DpsError(code, message, {
     cause: error,
     reason: 'NEEDS_UPLOAD',
-    hint: 'upload its bytes instead',
+    hint: 'upload the file instead',
   })
 }
 

@@ -354,7 +354,7 @@ export class GarbageBudget {
     for (const { name, limitBytes } of accounts) {
       const bytesMax = GARBAGE_FACTOR * Math.max(limitBytes, GARBAGE_LIMIT_BYTES_MIN)
       if (this.#uncollected.bytesOf(name) + sizeBytes <= bytesMax) continue
-      const message = 'too much was written here since the last garbage collection'
+      const message = 'too much data has been written here since the last garbage collection'
       throw new DpsError('RESOURCE_EXHAUSTED', `${message}, including failed uploads`, {
         hint: 'try again in a few minutes; if that fails too, ask an admin to run: dps-node gc',
       })
@@ -383,7 +383,7 @@ interface GarbageBudgetLimits extends Pick<Room, 'quotas'> {
   link?: LinkLimit | undefined
 }
 
-const sendFewer = () => 'send fewer files at a time'
+const sendFewer = () => 'upload fewer files at a time'
 
 /**
  * Tracks the bytes of the puts that are in progress on this node, because the replicated state

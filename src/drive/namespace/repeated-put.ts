@@ -36,9 +36,13 @@ export function beginningOf(
 ): number | undefined {
   if (since === undefined) return undefined
   if (since.clusterId === metadata.status().clusterId && hasPassed(view, since)) return since.index
-  throw new DpsError('ABORTED', 'the cluster was set back or replaced after this put began', {
-    hint: 'look at it again, then decide',
-  })
+  throw new DpsError(
+    'ABORTED',
+    'the cluster was rolled back or replaced after this upload started',
+    {
+      hint: 'check the destination before you upload again',
+    },
+  )
 }
 
 /**
@@ -73,7 +77,7 @@ export function planAttempt(
   if (!isNewer) return { version: entry.version }
   throw new DpsError(
     'ALREADY_EXISTS',
-    `${path} has changed since this put began, and was left as it is`,
+    `${path} has changed since this upload started, so it was not replaced`,
     {
       hint: 'to replace it, run the command again',
     },

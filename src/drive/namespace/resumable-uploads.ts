@@ -133,7 +133,10 @@ export class ResumableUploads {
   async create(init: NewUpload, call: CallOptions = {}): Promise<UploadState> {
     const { sizeBytes, policy = DEFAULT_POLICY, version: expected, attributes } = init
     if (!(sizeBytes <= MAX_CONTENT_BYTES)) {
-      throw new DpsError('INVALID_ARGUMENT', `content larger than ${MAX_CONTENT_BYTES} bytes`)
+      throw new DpsError(
+        'INVALID_ARGUMENT',
+        `the file is larger than the maximum of ${MAX_CONTENT_BYTES} bytes`,
+      )
     }
     const view = await this.#components.metadata.read(call)
     const { place: file, path } = destinationOf(view, init.path, init.name ?? '')
@@ -190,7 +193,10 @@ export class ResumableUploads {
       let upload = await this.#find(id, call)
       const { sizeBytes, storedBytes, put } = upload.state
       if (offset !== storedBytes) {
-        throw new DpsError('ABORTED', `the upload continues at byte ${storedBytes}, not ${offset}`)
+        throw new DpsError(
+          'ABORTED',
+          `the upload must resume at byte ${storedBytes}, not ${offset}`,
+        )
       }
       if (put !== undefined) return upload.state
       const signal = AbortSignal.any(call.signal ? [call.signal, interrupt] : [interrupt])
@@ -239,8 +245,10 @@ export class ResumableUploads {
   ): Promise<number> {
     if (unfinished === undefined) throw continuedElsewhere()
     if (unfinished.parts >= PARTS_MAX) {
-      const hint = 'begin it again, and send more bytes with each request'
-      throw new DpsError('INVALID_ARGUMENT', `an upload has at most ${PARTS_MAX} parts`, { hint })
+      const hint = 'start the upload again and send more data with each request'
+      throw new DpsError('INVALID_ARGUMENT', `an upload can have at most ${PARTS_MAX} parts`, {
+        hint,
+      })
     }
     const id = hashedId(state.id)
     const later = { chunkSizeBytes: chunkSizeAt(AUTO_CHUNKING, offset), isContinuation: true }
@@ -353,5 +361,5 @@ async function* checked(body: InterruptibleBody, { algorithm, digest }: UploadCh
   yield* hashed(body.take(Infinity), hash)
   if (body.failure !== undefined) throw body.failure.error
   if (hash.digest().equals(digest)) return
-  throw new DpsError('DATA_LOSS', 'the bytes have another checksum than Upload-Checksum')
+  throw new DpsError('DATA_LOSS', 'the received data does not match Upload-Checksum')
 }

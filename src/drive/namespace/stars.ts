@@ -102,7 +102,7 @@ function starsOf(view: View, { caller }: CallOptions) {
 function starAt(view: View, path: string): Star {
   const place = placeOf(path)
   if (place.names.length === 0)
-    throw new DpsError('INVALID_ARGUMENT', "the top folder can't have a star")
+    throw new DpsError('INVALID_ARGUMENT', "the root folder can't be starred")
   const { id, kind, name } = statEntry(view, place)
   const folder = statEntry(view, { ...place, names: place.names.slice(0, -1) })
   return { id, isDirectory: kind === 'directory', directoryId: folder.id, name }

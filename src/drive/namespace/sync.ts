@@ -332,7 +332,7 @@ export class Sync {
     // Without a quorum, this read fails the whole call.
     const after = await this.#read(signal)
     if (!this.#isInPast(after, before)) {
-      throw new DpsError('UNAVAILABLE', 'this node has moved to another cluster meanwhile')
+      throw new DpsError('UNAVAILABLE', 'this node moved to a different cluster during the request')
     }
     return { outcomes, position: this.#position(after), change: change.number }
   }
@@ -553,6 +553,8 @@ function checkSize(sizesBytes: readonly number[]): void {
 }
 
 function otherPast(): DpsError {
-  const message = 'this is another cluster, or it was set back to an earlier state'
-  return new DpsError('ABORTED', message, { hint: 'nothing was changed; compare the folder anew' })
+  const message = 'this is a different cluster, or it was rolled back to an earlier state'
+  return new DpsError('ABORTED', message, {
+    hint: 'nothing was changed; compare the folder again from scratch',
+  })
 }

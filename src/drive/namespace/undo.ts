@@ -143,16 +143,16 @@ export async function oneChange(
       return { steps, change: oldest, index: newest, by: author }
     throw new DpsError(
       'FAILED_PRECONDITION',
-      "the last change can't be undone: it destroyed files for good, or its folder has no trash",
+      "the last change can't be undone: it deleted files permanently, or the trash is turned off for its folder",
       {
-        hint: `nothing was changed; to undo an earlier change, name its path: dps-node undo ${shellWord(first.path)}`,
+        hint: `nothing was changed; to undo an earlier change, specify its path: dps-node undo ${shellWord(first.path)}`,
       },
     )
   }
   const message =
     wanted === undefined
-      ? `no change of this ${by?.match(/^(device|user) /)?.[1] ?? 'node'} can be undone`
-      : `nothing of change ${wanted} can be undone any more`
+      ? `this ${by?.match(/^(device|user) /)?.[1] ?? 'node'} has no changes that can be undone`
+      : `change ${wanted} has nothing left that can be undone`
   throw new DpsError('NOT_FOUND', message, {
     hint: 'list what can be restored: dps-node trash ls --all',
   })
@@ -481,7 +481,7 @@ class Plan {
     this.#latest.set(key, number)
     if (this.#steps.size <= STEPS_MAX) return number
     throw new DpsError('RESOURCE_EXHAUSTED', 'more than 1,000,000 entries have changed', {
-      hint: 'undo the changes of one folder after the other',
+      hint: 'undo the changes one folder at a time',
     })
   }
 

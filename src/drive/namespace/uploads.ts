@@ -384,7 +384,7 @@ class Upload {
     const counted = (piece: Piece) => {
       const isNew = piece instanceof Uint8Array
       const sizeBytes = isNew ? piece.length : piece.sizeBytes
-      if (this.#isOver) throw new DpsError('CANCELLED', 'the upload has ended')
+      if (this.#isOver) throw new DpsError('CANCELLED', 'the upload has already ended')
       onBytes(sizeBytes, isNew)
       offset += sizeBytes
       return piece
@@ -436,7 +436,7 @@ class Upload {
     const end = range.offset + range.length
     if (base === undefined || end > base.sizeBytes) {
       const bytes = `bytes ${range.offset} to ${end}`
-      throw new DpsError('INVALID_ARGUMENT', `the file that is replaced has no ${bytes}`)
+      throw new DpsError('INVALID_ARGUMENT', `the file being replaced does not contain ${bytes}`)
     }
     this.#map ??= await this.#mapOf(base.cid)
     for (let at = range.offset; at < end; ) {
@@ -451,7 +451,7 @@ class Upload {
 
   async #mapOf(base: CID): Promise<FileMap> {
     const { write, path, count } = this.#init
-    const what = `the version of ${plainPath(path)} that is replaced`
+    const what = `the previous version of ${plainPath(path)}`
     if (!(await write.isKept(base))) throw unreadable(what)
     const map = new FileMap(base, write.loader(base))
     const root = await map.root()
@@ -473,7 +473,7 @@ class Upload {
       const loading = write.loader(base!.cid)(cidOf('chunk', digest), { offset })
       const bytes = await loading.catch((cause) => {
         if (!isLost(cause)) throw cause
-        throw unreadable(`the version of ${plainPath(path)} that is replaced`, cause)
+        throw unreadable(`the previous version of ${plainPath(path)}`, cause)
       })
       this.#loaded = { offset, bytes }
     }
@@ -503,7 +503,7 @@ class Upload {
     } catch (cause) {
       if (!isLost(cause)) throw cause
       await draft.drop()
-      throw unreadable(`the saved part of ${plainPath(path)}`, cause)
+      throw unreadable(`the partial upload of ${plainPath(path)}`, cause)
     } finally {
       hash.close()
     }
@@ -547,5 +547,5 @@ function isLost(error: unknown): boolean {
 
 function unreadable(what: string, cause?: unknown): DpsError {
   const hint = 'send the whole file'
-  return new DpsError('FAILED_PRECONDITION', `${what} can't be read now`, { hint, cause })
+  return new DpsError('FAILED_PRECONDITION', `${what} can't be read right now`, { hint, cause })
 }

@@ -77,6 +77,7 @@ export interface NamedFile {
  */
 export function checkWhole({ lost }: NamedFile): void {
   if (lost === undefined) return
-  const message = lost === 'lock' ? 'the lock on this file is lost' : 'writes to this file are lost'
+  const message =
+    lost === 'lock' ? 'the lock on this file was lost' : 'some writes to this file were lost'
   throw new DpsError('FAILED_PRECONDITION', message, { hint: 'open the file again' })
 }

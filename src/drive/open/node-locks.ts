@@ -286,7 +286,7 @@ function keyOf(file: LockedFile, { owner }: { owner: string }): string {
 }
 
 function lost(): DpsError {
-  return new DpsError('FAILED_PRECONDITION', 'the locks of this node are lost', {
+  return new DpsError('FAILED_PRECONDITION', 'this node has lost its file locks', {
     hint: 'open the file again',
   })
 }

@@ -313,7 +313,10 @@ export class OpenFile {
    */
   async read(offset: number, length: number, options: AbortOptions = {}): Promise<Uint8Array> {
     if (length > READ_BYTES_MAX) {
-      throw new DpsError('INVALID_ARGUMENT', `a read of ${length} bytes is too long`)
+      throw new DpsError(
+        'INVALID_ARGUMENT',
+        `a read of ${length} bytes exceeds the limit of ${READ_BYTES_MAX} bytes`,
+      )
     }
     const pieces = this.#share(this.#layout.range(offset, length))
     const [piece] = pieces
@@ -587,7 +590,10 @@ export class OpenFile {
       this.isOwnBase ||= bases.length === 0
       return moved
     } catch (err) {
-      log.warn({ err }, 'could not move the changes of an open file into the cluster yet')
+      log.warn(
+        { err },
+        'could not move the changes to an open file into the cluster; keeping them on this disk for now',
+      )
       return undefined
     }
   }
@@ -760,5 +766,8 @@ function layoutOf({ cid, sizeBytes }: CommittedFile): FileLayout {
 
 function checkSize(sizeBytes: number): void {
   if (sizeBytes <= MAX_CONTENT_BYTES) return
-  throw new DpsError('INVALID_ARGUMENT', `content larger than ${MAX_CONTENT_BYTES} bytes`)
+  throw new DpsError(
+    'INVALID_ARGUMENT',
+    `the file is larger than the maximum of ${MAX_CONTENT_BYTES} bytes`,
+  )
 }

@@ -293,7 +293,7 @@ export class OpenFiles implements Part {
     const handle = this.handle(id, owner)
     checkWhole(handle.named)
     if (!handle.canWrite) {
-      throw new DpsError('FAILED_PRECONDITION', 'the file is open only for reading')
+      throw new DpsError('FAILED_PRECONDITION', 'the file was opened read-only')
     }
     handle.isWriting = true
     handle.named.caller = caller
@@ -420,7 +420,7 @@ export class OpenFiles implements Part {
     try {
       await this.#commit(named)
     } catch (err) {
-      this.#components.log.warn({ err, path }, 'could not commit a closed file yet')
+      this.#components.log.warn({ err, path }, 'could not commit a closed file')
       // Drop a conditional write, because its client retries, and every attempt would otherwise
       // stay queued here with its own copy of the data.
       if (named.isConditional) this.#lose(named, 'writes')
@@ -599,7 +599,7 @@ export class OpenFiles implements Part {
     for (const named of this.#files.all()) {
       if (named.claim) named.claim.isLost = true
       if (named.locks.size === 0) continue
-      this.#components.log.warn({ path: named.path }, 'the lock of an open file is lost')
+      this.#components.log.warn({ path: named.path }, 'lost the lock on an open file')
       this.#lose(named, 'lock')
       for (const key of named.locks.keys()) this.#setLock(named, key, undefined)
     }
@@ -684,7 +684,7 @@ export class OpenFiles implements Part {
     const place = spotOf(view, path)
     const entry = entryIn(view, place.directoryId, place.name)
     if (noReplace && (entry !== undefined || this.#files.at(place) !== undefined)) {
-      throw new DpsError('ALREADY_EXISTS', `${path} exists`)
+      throw new DpsError('ALREADY_EXISTS', `${path} already exists`)
     }
     this.#files.place(moved, place, path)
   }
@@ -767,7 +767,7 @@ export class OpenFiles implements Part {
     if (isConditional) checkVersion(view, placeOf(path), version)
     const known = isConditional ? undefined : this.#openAt(place, entry, view)
     if (create && exclusive && (known ?? entry) !== undefined) {
-      throw new DpsError('ALREADY_EXISTS', `${path} exists`)
+      throw new DpsError('ALREADY_EXISTS', `${path} already exists`)
     }
     const quotaFolder = quotasAbove(view, place.directoryId)[0]?.directoryId
     if (known !== undefined) {

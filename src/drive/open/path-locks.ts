@@ -119,7 +119,8 @@ export class PathLocks {
       const id = randomUUID()
       const view = await this.#components.metadata.read({ ...options, stale: true })
       const file = lockedFileAt(view, placeOf(path).names)
-      if (file === undefined) throw new DpsError('NOT_FOUND', `there is no folder for ${path}`)
+      if (file === undefined)
+        throw new DpsError('NOT_FOUND', `the parent folder of ${path} does not exist`)
       const owner = `path ${id} ${isDeep ? 'all' : 'one'}`
       const files = [file, ...flockAt(view, file)] as const
       if (!(await this.#lockAll(files, { owner, isExclusive, ...WHOLE }, options))) return undefined

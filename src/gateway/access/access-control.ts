@@ -113,7 +113,7 @@ export class AccessControl {
     const { origin } = request.headers
     if (origin !== undefined && origin !== sender.origin && !this.#origins.has(origin)) {
       throw new DpsError('PERMISSION_DENIED', `api: origin ${quote(origin)} is not allowed`, {
-        hint: 'if it is the address of a reverse proxy, set api.public_url; if you trust that web page, add it to api.allowed_origins',
+        hint: 'if this is the address of a reverse proxy, set api.public_url; if you trust that web page, add it to api.allowed_origins',
       })
     }
   }

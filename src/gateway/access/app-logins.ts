@@ -90,7 +90,7 @@ export class AppLogins {
   async grant<T extends Invitation>(text: string, invite: () => Promise<T>): Promise<T> {
     const ticket = this.#read(text)
     if (ticket === undefined) {
-      throw new DpsError('NOT_FOUND', 'this login was used already, or is too old', {
+      throw new DpsError('NOT_FOUND', 'this login has expired or was already used', {
         hint: 'log in again in the app',
       })
     }

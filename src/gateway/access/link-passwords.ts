@@ -42,7 +42,7 @@ export class LinkPasswords {
   ): Promise<void> {
     const attempt = this.#limits.attempt(`link ${link.id}`, http.sender.address)
     if (!(await isPassword(password, link.password, attempt)) || link.password === undefined) {
-      throw new DpsError('UNAUTHENTICATED', 'the password is wrong')
+      throw new DpsError('UNAUTHENTICATED', 'incorrect password')
     }
     attempt.succeeded()
     const value = proofOf(link.id, link.password).toString('base64url')

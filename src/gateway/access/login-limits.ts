@@ -94,7 +94,7 @@ export class LoginLimits {
       if (this.#countOf(subject) < subject.failuresMax) continue
       throw new TooManyError('too many failed logins', {
         retryAfterS: subject.refillMs / 1000,
-        hint: 'wait a minute; on the machine of the node this always works: dps-node web',
+        hint: 'try again in a minute; on the machine that runs the node, you can always log in with: dps-node web',
       })
     }
     return {

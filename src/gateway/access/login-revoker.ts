@@ -65,6 +65,6 @@ export class LoginRevoker implements Part {
     void Promise.all([
       closed,
       this.#writes.run(() => closed.then(() => table.put(KEY, Buffer.from(`${lostNodes}`)))),
-    ]).catch((err) => log.warn({ err }, 'could not store that all logins have ended'))
+    ]).catch((err) => log.warn({ err }, 'could not save the revocation of all browser sessions'))
   }
 }

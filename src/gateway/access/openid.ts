@@ -85,7 +85,7 @@ export class OpenIdLogins {
     const attempt = this.#attempts.get(state)
     this.#attempts.delete(state)
     if (attempt === undefined || attempt.endsMs <= this.#clock.now()) {
-      throw new DpsError('UNAUTHENTICATED', 'this login is too old, or was used already')
+      throw new DpsError('UNAUTHENTICATED', 'this login has expired or was already used')
     }
     const configuration = await this.#discover()
     try {
@@ -103,7 +103,7 @@ export class OpenIdLogins {
       return this.#nameIn({ ...more, ...claims })
     } catch (cause) {
       if (cause instanceof DpsError) throw cause
-      throw new DpsError('UNAUTHENTICATED', `${this.provider} has not confirmed this login`, {
+      throw new DpsError('UNAUTHENTICATED', `${this.provider} did not confirm this login`, {
         cause,
       })
     }
@@ -113,13 +113,16 @@ export class OpenIdLogins {
     const { claim } = this.#settings
     const name = claims[claim]
     if (typeof name !== 'string' || name === '') {
-      throw new DpsError('UNAUTHENTICATED', `${this.provider} has sent no '${claim}'`, {
-        hint: 'choose another field in the setting openid.claim',
+      throw new DpsError('UNAUTHENTICATED', `${this.provider} did not send the '${claim}' claim`, {
+        hint: 'choose a different claim with the openid.claim setting',
       })
     }
     // Without verification, anyone could register someone else's email address with the provider.
     if (claim === 'email' && claims.email_verified !== true) {
-      throw new DpsError('UNAUTHENTICATED', `${this.provider} has not verified the address ${name}`)
+      throw new DpsError(
+        'UNAUTHENTICATED',
+        `${this.provider} has not verified the email address ${name}`,
+      )
     }
     return name.toLowerCase()
   }
@@ -131,7 +134,7 @@ export class OpenIdLogins {
   #discover(): Promise<Configuration> {
     this.#configuration ??= this.#askProvider().catch((cause) => {
       this.#configuration = undefined
-      throw new DpsError('UNAVAILABLE', `${this.provider} does not answer`, { cause })
+      throw new DpsError('UNAVAILABLE', `${this.provider} is not responding`, { cause })
     })
     return this.#configuration
   }

@@ -44,8 +44,8 @@ export function hashPassword(password: string): Promise<PasswordHash> {
   if (length < CHARACTERS_MIN || length > PASSWORD_CHARACTERS_MAX) {
     throw new DpsError(
       'INVALID_ARGUMENT',
-      `a password has ${CHARACTERS_MIN} to ${PASSWORD_CHARACTERS_MAX} characters`,
-      { hint: 'several words are easy to remember, and hard to guess' },
+      `the password must be ${CHARACTERS_MIN} to ${PASSWORD_CHARACTERS_MAX} characters long`,
+      { hint: 'a phrase of several words is easy to remember and hard to guess' },
     )
   }
   return hashed(password, { ...COST, salt: randomBytes(SALT_BYTES) }, queue)

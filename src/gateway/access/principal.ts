@@ -225,13 +225,15 @@ function checkInFolders(principal: Principal, { verb, paths, sources = [], isSco
   const path = [...sources, ...paths].find((path) => !may(principal, path))
   if (path === undefined) return
   if (isAnonymous(principal)) {
-    throw new DpsError('PERMISSION_DENIED', 'Access Denied', { hint: 'this needs an access key' })
+    throw new DpsError('PERMISSION_DENIED', 'Access Denied', {
+      hint: 'this request requires an access key',
+    })
   }
-  const what = path === '/' ? 'everything in the drive' : path.slice(0, 200)
-  const who = verb === 'write' ? 'an admin or a writer' : 'somebody'
-  const ask = path === '/' ? `; ask ${who} who may use all folders` : ''
-  throw new DpsError('PERMISSION_DENIED', `${principal.name} has no access to ${what}`, {
-    hint: `${principal.name} may use: ${principal.paths.join(', ')}${ask}`,
+  const what = path === '/' ? 'the whole drive' : path.slice(0, 200)
+  const who = verb === 'write' ? 'an admin or a writer' : 'someone'
+  const ask = path === '/' ? `; ask ${who} who has access to all folders` : ''
+  throw new DpsError('PERMISSION_DENIED', `${principal.name} does not have access to ${what}`, {
+    hint: `${principal.name} can access: ${principal.paths.join(', ')}${ask}`,
   })
 }
 
@@ -288,41 +290,48 @@ export function canSee({ paths }: Pick<Principal, 'paths'>, path: string): boole
 }
 
 function unknownCaller(principal: Principal): DpsError {
-  const what = principal === STRANGER ? 'the token is not valid here' : 'no bearer token'
+  const what = principal === STRANGER ? 'the token is not valid on this node' : 'no bearer token'
   return new DpsError('UNAUTHENTICATED', `api: ${what}`, {
-    hint: 'take the token from api.json in the data directory of the running node, or create one there with: dps-node token create',
+    hint: 'use the token from api.json in the data directory of the running node, or create one there with: dps-node token create',
   })
 }
 
 function forbidden(principal: Principal, verb: Verb): DpsError {
   const { name } = principal
   if (verb === 'view' || verb === 'drop') {
-    return new DpsError('PERMISSION_DENIED', 'this link is not for that')
+    return new DpsError('PERMISSION_DENIED', 'this link does not allow that action')
   }
   if (verb === 'owner') {
     return new DpsError('PERMISSION_DENIED', `${name} is not the owner of this node`, {
-      hint: 'the owner logs in on the machine of the node, with: dps-node web',
+      hint: 'to log in as the owner, run this on the machine that hosts the node: dps-node web',
     })
   }
   if (verb === 'login') {
     const who = name === BROWSER.name ? 'a browser' : name
     return new DpsError('PERMISSION_DENIED', `api: ${who} can’t create logins or S3 keys`, {
-      hint: 'only the owner can: run the command on the machine of this node, without a token',
+      hint: 'only the owner can do this; run the command without a token on the machine that hosts this node',
     })
   }
   if (verb === 'local') {
     const who = name === BROWSER.name ? 'a browser' : name
-    return new DpsError('PERMISSION_DENIED', `api: ${who} can’t name files of this machine`, {
-      reason: 'NEEDS_UPLOAD',
-      hint: 'upload its bytes instead',
-    })
+    return new DpsError(
+      'PERMISSION_DENIED',
+      `api: ${who} can’t access local files on this machine`,
+      {
+        reason: 'NEEDS_UPLOAD',
+        hint: 'upload the file instead',
+      },
+    )
   }
   const [message, hintForUser] =
     verb === 'manage'
       ? [`${name} is not an admin`, 'an admin can change this: dps-node user set NAME --role admin']
-      : [`${name} may only read`, 'an admin can change this: dps-node user set NAME --role writer']
+      : [
+          `${name} has read-only access`,
+          'an admin can change this: dps-node user set NAME --role writer',
+        ]
   const hintForToken =
-    'a device or token keeps its rights; do this on a node, or ask an admin for another token: dps-node token create'
+    'the permissions of a device or token are fixed; do this on a node, or ask an admin for another token: dps-node token create'
   return new DpsError('PERMISSION_DENIED', message, {
     hint: principal.token === undefined ? hintForUser : hintForToken,
   })

@@ -297,6 +297,6 @@ export function checkMayGive(
   const hasVerbs = [...ROLE_VERBS[role]].every((verb) => principal.verbs.has(verb))
   const path = paths.find((path) => !mayUse(principal, path))
   if (hasVerbs && path === undefined) return
-  const what = hasVerbs ? `access to ${path}` : `the role ${role}`
-  throw new DpsError('PERMISSION_DENIED', `${principal.name} can't give ${what} to others`)
+  const what = hasVerbs ? `access to ${path}` : `the ${role} role`
+  throw new DpsError('PERMISSION_DENIED', `${principal.name} can't grant ${what} to others`)
 }

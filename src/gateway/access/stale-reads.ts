@@ -62,9 +62,9 @@ export class StaleReads {
    */
   async confirm(options: AbortOptions = {}): Promise<void> {
     if (await this.#contact.confirm(options)) return
-    const what = 'this node is cut off from its cluster, so it cannot check your access'
+    const what = 'this node cannot reach the rest of its cluster, so it cannot verify your access'
     throw new DpsError('UNAVAILABLE', what, {
-      hint: 'ask the owner to start the machines that are off, or use another node',
+      hint: 'ask the owner to turn on the machines that are offline, or use another node',
     })
   }
 

@@ -174,7 +174,7 @@ export function accessService(
         const { principal, options } = call
         const share = request.share || undefined
         if (share !== undefined && paths.length !== 1) {
-          throw new DpsError('INVALID_ARGUMENT', 'a link is for one path')
+          throw new DpsError('INVALID_ARGUMENT', 'a link must have exactly one path')
         }
         const rights = {
           role: roleFor(share, request, principal),
@@ -229,7 +229,7 @@ export function accessService(
         const link = (await ownTokens(people, call)).find((token) => token.id === id)
         const share = kind || undefined
         if (link?.share === undefined) {
-          throw new DpsError('NOT_FOUND', `there is no link '${id}'`, {
+          throw new DpsError('NOT_FOUND', `link '${id}' not found`, {
             hint: 'list the links with: dps-node share ls',
           })
         }
@@ -265,7 +265,7 @@ export function accessService(
       async run({ id }, call) {
         const tokens = await ownTokens(people, call)
         if (!tokens.some((token) => token.id === id)) {
-          throw new DpsError('NOT_FOUND', `there is no token '${id}'`, {
+          throw new DpsError('NOT_FOUND', `token '${id}' not found`, {
             hint: 'list the tokens with: dps-node token ls',
           })
         }
@@ -324,9 +324,13 @@ export async function checkCount(
   if (user === '' && token === undefined) return
   const own = (await people.tokens(options)).filter((each) => each.user === user)
   if (own.length < TOKENS_OF_USER_MAX) return
-  throw new DpsError('RESOURCE_EXHAUSTED', `there are already ${own.length} tokens and links`, {
-    hint: 'remove those that are no longer needed: dps-node token ls',
-  })
+  throw new DpsError(
+    'RESOURCE_EXHAUSTED',
+    `you have reached the limit of tokens and links (${own.length})`,
+    {
+      hint: 'remove the ones you no longer need; to list them, run: dps-node token ls',
+    },
+  )
 }
 
 /**

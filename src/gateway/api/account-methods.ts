@@ -35,9 +35,13 @@ export function accountMethods({
    */
   const personOf = async ({ principal, options }: ApiCall): Promise<User | undefined> => {
     if (principal.token !== undefined) {
-      throw new DpsError('PERMISSION_DENIED', 'a token has no password, passkeys or logins', {
-        hint: 'log in to the web app, and open "Account"',
-      })
+      throw new DpsError(
+        'PERMISSION_DENIED',
+        'a token cannot manage passwords, passkeys or logins',
+        {
+          hint: 'log in to the web app and open "Account"',
+        },
+      )
     }
     await people.catchUp(options)
     if (principal.user === undefined) return undefined
@@ -81,7 +85,7 @@ export function accountMethods({
         // guessing.
         const attempt = limits.attempt(name, call.from, 'logged-in')
         if (!(await isPassword(oldPassword, old, attempt))) {
-          throw new DpsError('PERMISSION_DENIED', 'the old password is wrong', {
+          throw new DpsError('PERMISSION_DENIED', 'the old password is incorrect', {
             hint: 'an admin can set a new password: dps-node user set NAME --new-password',
           })
         }
@@ -114,7 +118,7 @@ export function accountMethods({
       async run({ id: removedPasskey }, call) {
         const { name, passkeys } = await userOf(call)
         if (!passkeys.some(({ id }) => Buffer.compare(id, removedPasskey) === 0)) {
-          throw new DpsError('NOT_FOUND', 'you have no such passkey')
+          throw new DpsError('NOT_FOUND', 'passkey not found')
         }
         await people.change({ type: 'setUser', name, isNew: false, removedPasskey }, call.options)
         return {}
@@ -126,7 +130,7 @@ export function accountMethods({
       async run({ id }, call) {
         const name = (await personOf(call))?.name
         if (!sessions.list(name).some((login) => login.id === id)) {
-          throw new DpsError('NOT_FOUND', 'you have no such login')
+          throw new DpsError('NOT_FOUND', 'login not found')
         }
         call.outlivesRights = true
         await sessions.end(name, id, call.options)

@@ -291,7 +291,7 @@ export class ApiCall {
     this.deadline = new Deadline(Math.min(leftMs, rightsMs), () =>
       rightsMs < leftMs
         ? new DpsError('UNAUTHENTICATED', 'the token has expired')
-        : new DpsError('DEADLINE_EXCEEDED', `not done within ${this.#timeoutMs} ms`),
+        : new DpsError('DEADLINE_EXCEEDED', `timed out after ${this.#timeoutMs} ms`),
     )
     this.deadline.onPassed((reason) => this.cancel(reason as DpsError))
   }

@@ -61,7 +61,7 @@ export function bytesService(
         if (first === undefined || first.path === '') {
           throw new DpsError(
             'INVALID_ARGUMENT',
-            'api: the first message of WriteBytes needs a path',
+            'api: the first message of WriteBytes must include a path',
           )
         }
         call.usePaths([first.path])
@@ -108,7 +108,7 @@ async function withinSilence<T>(
   { options }: ApiCall,
 ): Promise<IteratorResult<T, undefined>> {
   const silence = new AbortController()
-  const message = `no message has arrived for ${SILENCE_MS / 1000} seconds`
+  const message = `no message received for ${SILENCE_MS / 1000} seconds`
   const timer = setTimeout(
     () => silence.abort(new DpsError('DEADLINE_EXCEEDED', message)),
     SILENCE_MS,

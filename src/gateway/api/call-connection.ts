@@ -244,7 +244,7 @@ export class CallConnection {
     } else if (kind === KIND.call) this.#begin(id, body)
     else if (kind === KIND.cancel) this.#cancel(id)
     else if (kind === KIND.acceptStale) this.#acceptsStale = true
-    else throw new DpsError('INVALID_ARGUMENT', `api: unknown kind of frame: ${kind}`)
+    else throw new DpsError('INVALID_ARGUMENT', `api: unknown frame kind: ${kind}`)
     this.#releaseFrame()
   }
 
@@ -257,7 +257,7 @@ export class CallConnection {
   #begin(id: number, body: Buffer): void {
     const { timeoutMs, requestId, traceparent, method: name, message } = readCall(body)
     if (id === 0 || this.#running.has(id)) {
-      throw new DpsError('INVALID_ARGUMENT', `api: the call id ${id} is in use`)
+      throw new DpsError('INVALID_ARGUMENT', `api: call id ${id} is already in use`)
     }
     this.#wasIdle = false
     this.#slowChecks = 0

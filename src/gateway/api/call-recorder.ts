@@ -38,12 +38,12 @@ export class CallRecorder {
     this.#audit = audit
     this.#seconds = metrics.histogram({
       name: 'dps_api_call_seconds',
-      help: 'Calls of the API from start to end, by method and outcome.',
+      help: 'Duration of API calls, by method and outcome.',
       labelNames: ['method', 'code'],
     })
     metrics.gauge({
       name: 'dps_api_calls_running',
-      help: 'Calls of the API that have not ended.',
+      help: 'Number of API calls in progress.',
       labelNames: ['method'],
       collect: (gauge) => {
         const counts = new Map([...this.#names].map((name) => [name, 0]))

@@ -139,7 +139,7 @@ export class CallRunner {
   endCallsOf(principals: Pick<ReadonlySet<Principal>, 'has'>): void {
     for (const call of [...this.#running]) {
       if (!principals.has(call.principal) || call.outlivesRights) continue
-      const what = `the rights of ${call.principal.name} have changed`
+      const what = `the permissions of ${call.principal.name} have changed`
       call.cancel(new DpsError('UNAUTHENTICATED', what, { hint: 'log in again' }))
     }
   }
@@ -164,7 +164,7 @@ export class CallRunner {
     options.signal.throwIfAborted()
     const ofConnection = this.#counts.get(connection) ?? 0
     if (ofConnection >= CALLS_MAX)
-      throw tooMany(`more than ${CALLS_MAX} calls at once on one connection`)
+      throw tooMany(`more than ${CALLS_MAX} concurrent calls on one connection`)
     const party = partyOf(principal, call.from)
     if (call.admission === 'always') this.#budget.calls.add(party, bytesOf(call))
     else this.#take(party, bytesOf(call))
@@ -180,7 +180,7 @@ export class CallRunner {
   #take(party: Party, bytes: number): void {
     const { calls } = this.#budget
     if (!calls.fits(party, bytes)) {
-      throw tooMany(`too many calls at once by ${party.member ?? party.name}`)
+      throw tooMany(`too many concurrent calls from ${party.member ?? party.name}`)
     }
     calls.add(party, bytes)
   }
@@ -217,7 +217,7 @@ function bytesOf({ arrivingBytes }: ApiCall): number {
 
 function tooMany(what: string): DpsError {
   return new TooManyError(`api: ${what}`, {
-    hint: 'wait until some of them have ended',
+    hint: 'wait for some of the calls to finish, then try again',
     retryAfterS: 1,
   })
 }

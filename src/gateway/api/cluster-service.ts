@@ -96,7 +96,10 @@ export function clusterService(
       async run({ peer, force, dryRun, lost, keepAccess }, call) {
         const { options } = dryRun ? call : outliving(call)
         if (lost && keepAccess) {
-          throw new DpsError('INVALID_ARGUMENT', "a lost node can't keep its access")
+          throw new DpsError(
+            'INVALID_ARGUMENT',
+            "a node that is reported as lost can't keep its access",
+          )
         }
         const revocation = lost ? 'everything' : keepAccess ? 'invitations' : 'owner'
         const removal = await cluster.remove(peer, { force, dryRun, revocation, ...options })

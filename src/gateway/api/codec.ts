@@ -135,7 +135,7 @@ export function chunkerFromWire(chunker: string): 'fixed' | 'fastcdc' {
   if (chunker === 'fixed' || chunker === 'fastcdc') return chunker
   throw new DpsError(
     'INVALID_ARGUMENT',
-    `chunker ${JSON.stringify(chunker)} is neither fixed nor fastcdc`,
+    `invalid chunker ${JSON.stringify(chunker)}: expected fixed or fastcdc`,
   )
 }
 
@@ -146,7 +146,7 @@ export function chunkerFromWire(chunker: string): 'fixed' | 'fastcdc' {
  */
 export function sourcesFromWire(request: PublishPathsRequest): PublishSource[] {
   if (request.sources.length === 0) {
-    throw new DpsError('INVALID_ARGUMENT', 'sources: at least one path is needed')
+    throw new DpsError('INVALID_ARGUMENT', 'sources: at least one path is required')
   }
   return request.sources.map(({ path, dev, ino }) => ({ path, dev, ino }))
 }

@@ -95,7 +95,8 @@ export function contentService({
       verb: 'local',
       size: pathsSize,
       run({ paths, hidden }, call) {
-        if (paths === undefined) throw new DpsError('INVALID_ARGUMENT', 'paths: it is missing')
+        if (paths === undefined)
+          throw new DpsError('INVALID_ARGUMENT', 'paths: this field is required')
         return publishPaths(paths, { hidden }, call)
       },
     },
@@ -120,7 +121,7 @@ export function contentService({
         if (cids.length > SMALL_FILES_MAX) {
           throw new DpsError(
             'INVALID_ARGUMENT',
-            `${cids.length} files: the limit is ${SMALL_FILES_MAX}`,
+            `too many files: ${cids.length} (the limit is ${SMALL_FILES_MAX})`,
           )
         }
         const options = { ...timeoutFromWire(timeoutMs), ...call.options }
@@ -165,9 +166,13 @@ export function contentService({
       verb: 'manage',
       async run({ cid }, call) {
         if (ipfs === undefined) {
-          throw new DpsError('FAILED_PRECONDITION', 'this node offers nothing to others', {
-            hint: 'choose another mode, then start the node again: dps-node config set node.mode hybrid',
-          })
+          throw new DpsError(
+            'FAILED_PRECONDITION',
+            'this node does not serve public content in its current mode',
+            {
+              hint: 'change the mode, then restart the node: dps-node config set node.mode hybrid',
+            },
+          )
         }
         const offered = await ipfs.publish(parseCid(cid), call.options)
         return { cid: offered.toString(), hasGateway: ipfs.isReachable }
@@ -178,7 +183,7 @@ export function contentService({
       verb: 'manage',
       run({ cid, name, ttlMs, timeoutMs, progressHz, maxEntries, policy }, call) {
         if (policy !== '' && ttlMs > 0) {
-          throw new DpsError('INVALID_ARGUMENT', 'a pin with a policy has no end')
+          throw new DpsError('INVALID_ARGUMENT', 'a pin with a policy cannot have an expiry time')
         }
         const pin = {
           ...(name !== '' && { name }),
@@ -226,8 +231,8 @@ export function contentService({
       isRecursive: true,
       async run({ path }, call) {
         if (await keptFolders.remove(path, call.options)) return {}
-        throw new DpsError('NOT_FOUND', `this node doesn't keep ${path}`, {
-          hint: 'see what it keeps: dps-node pin ls',
+        throw new DpsError('NOT_FOUND', `${path} is not pinned on this node`, {
+          hint: 'list the pins with: dps-node pin ls',
         })
       },
     },

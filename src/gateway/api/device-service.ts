@@ -73,7 +73,7 @@ export function deviceService(
     checkMayGive(principal, { role, paths })
     const foreign = paths.find((path) => !mayUse(holder, path))
     if (foreign !== undefined) {
-      throw new DpsError('INVALID_ARGUMENT', `${user} has no access to ${foreign}`)
+      throw new DpsError('INVALID_ARGUMENT', `${user} does not have access to ${foreign}`)
     }
     await checkCount(principal, people, options)
     const missing = await checkFolders(namespace, wanted.paths, options)
@@ -97,7 +97,7 @@ export function deviceService(
       async run(request, call) {
         const ttlMs = request.ttlMs || CODE_TTL_MS
         if (ttlMs > CODE_TTL_MS_MAX) {
-          throw new DpsError('INVALID_ARGUMENT', 'the code for a device works for at most 30 days')
+          throw new DpsError('INVALID_ARGUMENT', 'a device code can be valid for at most 30 days')
         }
         const addrs = addrsForCode(devices.nodes())
         const invited = { device: 'invited', ttlMs } as const
@@ -184,12 +184,12 @@ async function holderOf(
 ) {
   if (name === (principal.user ?? '')) return { role: roleOf(principal), paths: principal.paths }
   if (!principal.verbs.has('manage')) {
-    throw new DpsError('PERMISSION_DENIED', 'only an admin can invite a device for another person')
+    throw new DpsError('PERMISSION_DENIED', 'only an admin can invite a device for another user')
   }
   await people.catchUp(options)
   const user = people.user(name)
   if (user !== undefined) return rightsOfUser(user)
-  throw new DpsError('NOT_FOUND', `there is no user '${name.slice(0, 80)}'`, {
+  throw new DpsError('NOT_FOUND', `user '${name.slice(0, 80)}' not found`, {
     hint: 'list the users with: dps-node user ls',
   })
 }
@@ -210,14 +210,18 @@ function addrsForCode(nodes: readonly KnownNode[]): string[] {
     const chosen = all.sort((a, b) => a.turn - b.turn).slice(0, TOKEN_ADDRS_MAX)
     return chosen.map(({ addr }) => addr)
   }
-  throw new DpsError('FAILED_PRECONDITION', 'devices connect by TCP, and no node listens there', {
-    hint: 'start the node in another mode than local_only, with a TCP address in network.listen',
-  })
+  throw new DpsError(
+    'FAILED_PRECONDITION',
+    'devices connect over TCP, but no node is listening on a TCP address',
+    {
+      hint: 'start the node in a mode other than local_only, with a TCP address in network.listen',
+    },
+  )
 }
 
 function pairFromWire(pair: PairReport): PairStatus {
   const { path, state, message, files, pending, conflicts, problems } = pair
-  if (state === '') throw new DpsError('INVALID_ARGUMENT', 'the state of a pair is missing')
+  if (state === '') throw new DpsError('INVALID_ARGUMENT', 'the state of a sync pair is missing')
   return {
     path,
     state,

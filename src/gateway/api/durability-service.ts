@@ -53,7 +53,7 @@ export function durabilityService({
         await copies.noteIfStale(options)
         const health = copies.health()
         if (health !== undefined) return health
-        throw new DpsError('UNAVAILABLE', 'the node is still reading the state of the cluster')
+        throw new DpsError('UNAVAILABLE', 'the node is still loading the cluster state')
       },
     },
     listEndangeredFiles: {
@@ -68,7 +68,7 @@ export function durabilityService({
       async run(_, { options }) {
         const status = await balancer.status(options)
         if (status !== undefined) return status
-        throw new DpsError('UNAVAILABLE', 'the node is still reading the state of the cluster')
+        throw new DpsError('UNAVAILABLE', 'the node is still loading the cluster state')
       },
     },
     balance: { verb: 'manage', run: (_, { options }) => balancer.run(options) },
@@ -137,7 +137,7 @@ export function durabilityService({
       verb: 'manage',
       async run({ cids, allowsOneDisk, otherCopy }, { options }) {
         if (cids.length > READ_BACK_FILES_MAX) {
-          const message = `${cids.length} files: the limit is ${READ_BACK_FILES_MAX}`
+          const message = `too many files: ${cids.length} (the limit is ${READ_BACK_FILES_MAX})`
           throw new DpsError('INVALID_ARGUMENT', message)
         }
         const files = cids.map((cid) => parseCid(cid))

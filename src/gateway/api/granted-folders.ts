@@ -58,7 +58,7 @@ export async function checkFolders(
   const { missing, blocked } = await surveyFolders(namespace, paths, options)
   if (blocked.length === 0) return missing
   throw new DpsError('INVALID_ARGUMENT', `${blocked[0]} can't be a folder: a file is in the way`, {
-    hint: 'choose another folder, or rename the file',
+    hint: 'choose a different folder or rename the file',
   })
 }
 
@@ -74,7 +74,7 @@ export async function createFolders(
   for (const path of paths) {
     await namespace.mkdir(path, { parents: true }, options).catch((cause) => {
       const { code, message } = toDpsError(cause)
-      const text = `the rights are saved, but the folder ${path} was not created: ${message}`
+      const text = `the permissions were saved, but the folder ${path} could not be created: ${message}`
       throw new DpsError(code, text, { cause })
     })
   }

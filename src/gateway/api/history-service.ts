@@ -141,7 +141,7 @@ export function historyService(
       audit: 'stepwise',
       async run({ path, cid, dryRun, planId }, { options }) {
         if ((path === '') === (cid === '')) {
-          throw new DpsError('INVALID_ARGUMENT', 'a purge needs either a path or a CID')
+          throw new DpsError('INVALID_ARGUMENT', 'specify either a path or a CID to purge')
         }
         const target = cid === '' ? { path } : { fileId: parseCid(cid).bytes }
         const request = { ...target, dryRun, ...(planId !== '' && { planId }) }

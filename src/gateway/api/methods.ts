@@ -209,7 +209,7 @@ export class ApiMethod {
     try {
       return fromBinary(this.desc.input, bytes, BINARY_OPTIONS)
     } catch (cause) {
-      const what = `api: not a message of ${this.desc.name}`
+      const what = `api: malformed ${this.desc.name} request`
       throw new DpsError('INVALID_ARGUMENT', what, { cause })
     }
   }

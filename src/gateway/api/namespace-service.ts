@@ -83,7 +83,8 @@ export function namespaceService({
         ...others.map((each) => each.path),
       ],
       run({ path, kept, others }, call) {
-        if (kept === undefined) throw new DpsError('INVALID_ARGUMENT', 'name the entry to keep')
+        if (kept === undefined)
+          throw new DpsError('INVALID_ARGUMENT', 'specify which entry to keep')
         return namespace.settleConflict(path, { kept, others }, call.options)
       },
     },

@@ -40,7 +40,7 @@ export function computerOf(
   if (principal === OWNER) return devices.ownId()
   const { token = '', name } = principal
   if (people.token(token)?.device === 'joined') return token
-  throw new DpsError('PERMISSION_DENIED', `${name} is no device`)
+  throw new DpsError('PERMISSION_DENIED', `${name} is not a device`)
 }
 
 /**

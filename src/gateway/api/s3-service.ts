@@ -89,5 +89,8 @@ export function s3Service(
  */
 function checkSharesFolder(user: User | undefined, path: string): void {
   if (user === undefined || leadsToScope(user.paths, path)) return
-  throw new DpsError('INVALID_ARGUMENT', `${user.name} has no access to ${path.slice(0, 200)}`)
+  throw new DpsError(
+    'INVALID_ARGUMENT',
+    `${user.name} does not have access to ${path.slice(0, 200)}`,
+  )
 }

@@ -34,7 +34,7 @@ export function vaultService(
       run: async ({ name, recipient, options, dryRun, needsBucket }, call) => {
         const changes = changesOf(options)
         if (changes.lockMs || changes.isOverflow)
-          checkOwnToken(call, 'lock a vault, or make it the overflow')
+          checkOwnToken(call, 'lock a vault or use it for overflow')
         const needsEmptyFolder = !call.principal.verbs.has('local')
         const how = { ...call.options, dryRun, needsBucket, needsEmptyFolder }
         return setup.add(name, recipient, changes, how)
@@ -46,7 +46,7 @@ export function vaultService(
         const changes = changesOf(options)
         const { login: _, ...others } = changes
         if (Object.values(others).some((value) => value !== undefined))
-          checkOwnToken(call, 'change more of a vault than its login')
+          checkOwnToken(call, 'change vault settings other than the credentials')
         return setup.set(name, changes, call.options).then(nothing)
       },
     },
@@ -85,7 +85,7 @@ export function vaultService(
       size: { requestBytesMax: 128 * 1024 },
       async *run({ name, task, all, force, abandoned, confirmation, verify }, { options }) {
         if (verify.length > VERIFIED_FILES_MAX) {
-          const message = `${verify.length} files: the limit is ${VERIFIED_FILES_MAX}`
+          const message = `too many files: ${verify.length} (the limit is ${VERIFIED_FILES_MAX})`
           throw new DpsError('INVALID_ARGUMENT', message)
         }
         const cids = verify.map((cid) => formatCid(parseCid(cid)))
@@ -114,7 +114,7 @@ export function vaultService(
 export function checkOwnToken({ principal }: ApiCall, what: string): void {
   if (principal.verbs.has('local')) return
   throw new DpsError('PERMISSION_DENIED', `only the owner of the node can ${what}`, {
-    hint: 'run the command on the machine of this node, without a token',
+    hint: 'run the command without a token on the machine that hosts this node',
   })
 }
 

@@ -85,7 +85,7 @@ export function versionsService(
         }
         if (force) authorise(principal, { verb: 'manage', paths: EVERYTHING })
         if (force && keepHistory) {
-          throw new DpsError('INVALID_ARGUMENT', 'force and keep_history exclude each other')
+          throw new DpsError('INVALID_ARGUMENT', 'force and keep_history are mutually exclusive')
         }
         const mayForce = principal.verbs.has('manage')
         const selection = {

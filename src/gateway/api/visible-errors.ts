@@ -10,15 +10,15 @@ import type { ApiCall } from './api-call.js'
  * its ancestors.
  */
 const FOR_GUESTS: Partial<Record<ErrorCode, string>> = {
-  ABORTED: 'the file was changed meanwhile',
-  ALREADY_EXISTS: 'there is a file with this name already',
+  ABORTED: 'the file was changed in the meantime',
+  ALREADY_EXISTS: 'a file with this name already exists',
   DATA_LOSS: 'this file can’t be read',
-  FAILED_PRECONDITION: 'this is not possible with this file or folder',
-  INTERNAL: 'the drive has failed',
+  FAILED_PRECONDITION: 'this action is not possible for this file or folder',
+  INTERNAL: 'the drive encountered an internal error',
   INVALID_ARGUMENT: 'this name or request is not valid',
-  NOT_FOUND: 'this file or folder is not here',
-  PERMISSION_DENIED: 'this link is not for that',
-  UNAVAILABLE: 'the drive can’t do this now',
+  NOT_FOUND: 'this file or folder was not found',
+  PERMISSION_DENIED: 'this link does not allow that action',
+  UNAVAILABLE: 'the drive is temporarily unavailable',
 }
 
 /**
@@ -32,9 +32,9 @@ export function visibleError(
   const instead = (message: string, hint?: string) =>
     new DpsError(code, message, { reason, ...(hint && { hint }) })
   // A disk-full error from another node would reveal how many bytes are free.
-  if (reason === 'DISK_FULL') return instead('a disk is full', 'ask an admin to free space')
+  if (reason === 'DISK_FULL') return instead('a disk is full', 'ask an admin to free up space')
   if (reason === 'OVERFLOW_AWAY')
-    return instead('a disk is full, and no room can be made now', 'try again later')
+    return instead('a disk is full, and space cannot be freed right now', 'try again later')
   const isFull = reason === 'QUOTA_EXCEEDED'
   if (isFull && isPublic) return instead('the bucket is full')
   if (!principal.verbs.has('guest') || isAnonymous(principal)) return error

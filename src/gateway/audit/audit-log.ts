@@ -118,7 +118,7 @@ export class AuditLog {
     const onError = (error: unknown) => {
       // Rate-limit the warning, because a full disk would otherwise log one for every call.
       if (Math.abs(clock.now() - failedMs) > COUNTED_MS)
-        log.warn({ err: error }, 'audit entries are lost')
+        log.warn({ err: error }, 'could not write to the audit log; entries were lost')
       failedMs = clock.now()
     }
     const init = { onError, dir: join(dir, 'changes'), bytesMax: CHANGES_BYTES_MAX }

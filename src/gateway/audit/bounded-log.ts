@@ -57,7 +57,9 @@ export class BoundedLog {
   /** Queues a line for writing and returns without waiting for the disk. */
   append(line: string): void {
     if (this.#waitingCharacters > WAITING_CHARACTERS_MAX) {
-      this.#init.onError(new DpsError('RESOURCE_EXHAUSTED', 'the disk is too slow'))
+      this.#init.onError(
+        new DpsError('RESOURCE_EXHAUSTED', 'the disk is too slow to keep up with the log'),
+      )
       return
     }
     this.#waitingCharacters += line.length

@@ -127,7 +127,7 @@ export class DeviceGate implements Part {
         finish(stream, messages, { verdict: 'accepted' })
       })
     } catch (err) {
-      this.#components.log.debug({ peer: peerId, err }, 'the request of a device has failed')
+      this.#components.log.debug({ peer: peerId, err }, 'device request failed')
       const { code, message } = toDpsError(err)
       // NOT_FOUND means that another device used the same code first.
       const isUsed = code === 'NOT_FOUND'
@@ -225,7 +225,7 @@ export class DeviceGate implements Part {
     const sessions = [...this.#sessions]
     const session = sessions.findLast((one) => one.peerId === peerId)
     if (session?.token.device !== 'joined') {
-      stream.abort(new DpsError('PERMISSION_DENIED', 'this peer is no device'))
+      stream.abort(new DpsError('PERMISSION_DENIED', 'this peer is not a device'))
       return
     }
     const account = accountOf(session.token)

@@ -184,7 +184,7 @@ const SMALL_BYTES_MAX = 2048
  * @throws INVALID_ARGUMENT if the body is too large
  */
 export async function smallJson(request: HttpRequest): Promise<Record<string, unknown>> {
-  const tooLong = () => new DpsError('INVALID_ARGUMENT', 'api: the body is too long')
+  const tooLong = () => new DpsError('INVALID_ARGUMENT', 'api: the request body is too large')
   const body = await wholeBody(request, SMALL_BYTES_MAX, tooLong)
   try {
     const value: unknown = JSON.parse(body.toString())

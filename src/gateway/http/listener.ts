@@ -456,7 +456,7 @@ function listenError(cause: NodeJS.ErrnoException, host: string, port: number): 
   if (cause.code === 'EADDRINUSE') {
     return new DpsError('FAILED_PRECONDITION', `api: ${where} is in use by another program`, {
       cause,
-      hint: 'choose another address with --api HOST:PORT; port 0 takes a free one',
+      hint: 'choose another address with --api HOST:PORT; port 0 picks any free port',
     })
   }
   if (cause.code === 'EACCES' || cause.code === 'EADDRNOTAVAIL' || cause.code === 'ENOTFOUND') {

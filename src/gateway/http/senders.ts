@@ -138,7 +138,7 @@ export class Senders {
     this.#hasWarned = true
     this.#log.warn(
       { proxy },
-      'this proxy is not in api.trusted_proxies, so all of its clients share one limit for failed logins',
+      'this proxy is not in api.trusted_proxies, so all of its clients share one rate limit for failed logins',
     )
   }
 }

@@ -86,7 +86,7 @@ export async function parseXml(text: string, root: string): Promise<XmlElement> 
     if (typeof content === 'object') return content
     if (content.trim() === '') return {}
   }
-  throw new DpsError('INVALID_ARGUMENT', `the XML is not a ${root}`)
+  throw new DpsError('INVALID_ARGUMENT', `the XML is not a valid ${root} document`)
 }
 
 function contentOf({ children }: XmlTag): XmlElement | string {

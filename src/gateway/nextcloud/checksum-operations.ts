@@ -93,10 +93,14 @@ async function awaitSha1(request: DavRequest): Promise<void> {
   // With `--webdav-vendor other` alone, rclone would compare only file sizes.
   const withoutChecksums = 'use rclone with --webdav-vendor other --ignore-times'
   if (unhashed.why === 'unreadable')
-    throw new DpsError('UNAVAILABLE', `${unhashed.path} has no SHA-1 yet, and can't be read now`, {
-      hint: `if it is lost, remove it; else try again later, or ${withoutChecksums}`,
-    })
-  throw new DavError(409, `${unhashed.path} has no SHA-1 yet, and its bytes are in a vault`, {
+    throw new DpsError(
+      'UNAVAILABLE',
+      `${unhashed.path} has no SHA-1 yet and can't be read right now`,
+      {
+        hint: `if the file is lost, delete it; otherwise try again later, or ${withoutChecksums}`,
+      },
+    )
+  throw new DavError(409, `${unhashed.path} has no SHA-1 yet and is in cold storage`, {
     hint: `${withoutChecksums}; or let the node download such files once: --header X-Recalculate-Hash:SHA1`,
   })
 }

@@ -49,7 +49,7 @@ export async function beginUpload(request: DavRequest): Promise<void> {
   if (file.paths.length === 0)
     throw new DavError(403, `${call.principal.name} has no writable folder`)
   const isNew = await namespace.chunked.create(upload, file, call.options)
-  if (!isNew) throw new DavError(405, 'this upload exists')
+  if (!isNew) throw new DavError(405, 'this upload already exists')
   sendStatus(request, 201)
 }
 
@@ -166,7 +166,7 @@ function checkComplete(chunks: readonly UploadedChunk[], totalBytes: number | un
   }
   if (totalBytes === bytes) return
   if (totalBytes !== undefined)
-    throw new DavError(400, `the chunks have ${bytes} of ${totalBytes} bytes`)
+    throw new DavError(400, `the uploaded chunks total ${bytes} bytes, expected ${totalBytes}`)
   const from = Math.min(1, numberOf(first))
   if (areOffsets || chunks.every((chunk, at) => numberOf(chunk) === from + at)) return
   throw new DavError(400, 'a chunk of the upload is missing')
@@ -183,6 +183,9 @@ function totalBytesOf(request: DavRequest): number | undefined {
 function targetOf({ path, call: { principal } }: DavRequest, form: RegExp) {
   const [, name, chunk] = form.exec(path) ?? []
   if (name === undefined)
-    throw new DavError(400, `${path.slice(0, 200)} names no upload or chunk for this method`)
+    throw new DavError(
+      400,
+      `${path.slice(0, 200)} is not a valid upload or chunk path for this method`,
+    )
   return { upload: { sender: identityOf(principal), name }, chunk }
 }

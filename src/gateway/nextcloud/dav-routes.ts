@@ -132,7 +132,7 @@ async function read(request: DavRequest): Promise<void> {
   const isHead = http.request.method === 'HEAD'
   // A client that accepts an archive of the folder must not save this text instead.
   if (!isHead && path === '/' && !/zip|tar/.test(headerOf(request, 'accept') ?? ''))
-    return send(http.response, 200, 'text/plain', 'This address is for WebDAV programs.\n')
+    return send(http.response, 200, 'text/plain', 'This address is for WebDAV clients.\n')
   if (isHead) {
     const info = await statOf(request, path)
     if (info === undefined) throw notFound(path)

@@ -57,11 +57,11 @@ async function poll(
   { request, response, sender, query }: HttpCall,
   { options }: ApiCall,
 ): Promise<void> {
-  const tooLong = () => new DpsError('INVALID_ARGUMENT', 'the body is too long')
+  const tooLong = () => new DpsError('INVALID_ARGUMENT', 'the request body is too large')
   const form = new URLSearchParams(`${await wholeBody(request, POLL_BYTES_MAX, tooLong)}`)
   const invitation = appLogins.invitationOf(form.get('token') ?? query.get('token') ?? '')
   if (invitation === undefined || people.token(invitation.id)?.device !== 'invited') {
-    throw new DpsError('NOT_FOUND', 'nobody has granted this login')
+    throw new DpsError('NOT_FOUND', 'this login has not been approved')
   }
   const { id, user, label: name, secretHash: codeHash } = invitation
   const { secretHash, text } = tokenFrom(id, randomBytes(32))

@@ -89,7 +89,7 @@ export function ocsRoutes(components: OcsComponents): Route[] {
       async (call, { path }) => {
         if (path.split('/users/')[1] === encodeURIComponent(loginNameOf(call.principal.user)))
           return accountOf(components, call)
-        throw new DpsError('NOT_FOUND', 'only your own account can be shown')
+        throw new DpsError('NOT_FOUND', 'you can only view your own account')
       },
     ),
     // A read-only device must be able to log out too.
@@ -182,7 +182,7 @@ async function accountOf(components: OcsComponents, call: ApiCall) {
 async function logOut({ people }: OcsComponents, call: ApiCall): Promise<[]> {
   const { token = '', name } = call.principal
   if (people.token(token)?.device !== 'joined') {
-    throw new DpsError('PERMISSION_DENIED', `${name} is no device`)
+    throw new DpsError('PERMISSION_DENIED', `${name} is not a device`)
   }
   const ids = withDescendants(token, await people.tokens(call.options)).slice(0, TOKENS_REMOVED_MAX)
   call.outlivesRights = true

@@ -40,7 +40,7 @@ export function previewRoutes({ filePaths, sendThumbnail }: PreviewComponents): 
   const byQuery = async (http: HttpCall, call: ApiCall) => {
     const id = parseCount(http.query.get('fileId'), 'fileId')
     const path = id === undefined ? http.query.get('file') : await filePaths.find(id, call)
-    if (!path) throw new DpsError('NOT_FOUND', 'there is no such file')
+    if (!path) throw new DpsError('NOT_FOUND', 'file not found')
     await send(path, http, call)
   }
   const route = { method: 'GET', verb: 'read', hasDeadline: true } as const

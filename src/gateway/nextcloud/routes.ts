@@ -78,7 +78,7 @@ const MISSING = [
     verb: 'probe',
     ...(path.startsWith('/ocs/') && { sendError: sendOcsError }),
     handler: async () => {
-      throw new DpsError('NOT_FOUND', 'this drive does not have this feature of Nextcloud')
+      throw new DpsError('NOT_FOUND', 'this drive does not support this Nextcloud feature')
     },
   }),
 )

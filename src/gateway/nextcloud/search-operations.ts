@@ -35,7 +35,7 @@ export async function search(given: DavRequest, components: SearchComponents): P
   const query = queryIn(document, { name: loginNameOf(call.principal.user), favorites })
   const dialect = await dialectOf(components, query.address, call)
   const path = dialect.pathIn(query.address)
-  if (path === undefined) throw new DavError(400, 'the scope of a search must be below /files/')
+  if (path === undefined) throw new DavError(400, 'the search scope must be under /files/')
   call.usePaths([path], { isScoped: true })
   const request = { ...given, dialect, path }
   if ((await statOf(request, path))?.kind !== 'directory') throw notFound(path)

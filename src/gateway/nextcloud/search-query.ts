@@ -104,7 +104,7 @@ const COMPARISONS = new Map<string, (a: Value, b: Value) => boolean>([
 export function queryIn(document: XmlNode | undefined, searcher: Searcher): SearchQuery {
   const search = childOf(document, 'basicsearch')
   const scopes = childrenOf(childOf(search, 'from'))
-  if (scopes.length !== 1) throw new DavError(400, 'a search needs exactly one scope')
+  if (scopes.length !== 1) throw new DavError(400, 'a search must have exactly one scope')
   // Most clients don't percent-encode the scope, and omit the `/remote.php/dav/` prefix.
   const names = decode(textIn(childOf(scopes[0], 'href'))).replace(
     /^.*?\/remote\.php\/dav\/|^\//,
@@ -119,7 +119,7 @@ export function queryIn(document: XmlNode | undefined, searcher: Searcher): Sear
   }))
   if (orders.length > Object.keys(FIELDS).length) throw tooLong()
   const limit = textIn(childOf(childOf(search, 'limit'), 'nresults'))
-  if (!/^\d*$/.test(limit)) throw new DavError(400, 'the limit of a search must be a number')
+  if (!/^\d*$/.test(limit)) throw new DavError(400, 'the search limit must be a number')
   const [only] = conditions
   const isById = conditions.length === 1 && only?.name === 'eq' && fieldIn(only) === FIELDS[FILE_ID]
   return {
@@ -160,8 +160,10 @@ function testOf(
     return (entry) => matches(`${read(entry, searcher)}`)
   }
   const [holds, value] = [COMPARISONS.get(name), parse(literal)]
-  if (holds === undefined) throw new DavError(400, `a search can't use ${name.slice(0, 100)}`)
-  if (Number.isNaN(value)) throw new DavError(400, `${literal.slice(0, 100)} is no number or date`)
+  if (holds === undefined)
+    throw new DavError(400, `unsupported search operator: ${name.slice(0, 100)}`)
+  if (Number.isNaN(value))
+    throw new DavError(400, `${literal.slice(0, 100)} is not a number or a date`)
   return (entry) => holds(read(entry, searcher), value)
 }
 
@@ -169,9 +171,9 @@ function fieldIn(parent: XmlNode): Field {
   const [property] = childrenOf(childOf(parent, 'prop'))
   const field = property && FIELDS[keyOf(property)]
   if (field !== undefined) return field
-  throw new DavError(400, `a search can't use ${(property ?? parent).name.slice(0, 100)}`)
+  throw new DavError(400, `unsupported search property: ${(property ?? parent).name.slice(0, 100)}`)
 }
 
 function tooLong(): DavError {
-  return new DavError(400, 'the search has too many conditions, or too long ones')
+  return new DavError(400, 'the search has too many conditions, or they are too long')
 }

@@ -79,7 +79,7 @@ export class ByteTransfer {
     if (version !== undefined) response.setHeader(VERSION_HEADER, version)
     response.setHeader('accept-ranges', 'bytes')
     if (headers['if-match'] !== undefined && !matchesEtag(headers['if-match'], etag)) {
-      throw new DpsError('FAILED_PRECONDITION', 'the file has another content now')
+      throw new DpsError('FAILED_PRECONDITION', 'the file has changed')
     }
     if (matchesEtag(headers['if-none-match'], etag)) {
       response.statusCode = 304
@@ -304,7 +304,7 @@ export function parseCount(text: string | null | undefined, name: string): numbe
 export function flag(text: string | null, name: string): boolean {
   if (text === null || text === '0' || text === 'false') return false
   if (text === '1' || text === 'true' || text === '') return true
-  throw new DpsError('INVALID_ARGUMENT', `api: ${name}=${text} is neither true nor false`)
+  throw new DpsError('INVALID_ARGUMENT', `api: ${name}=${text} must be true or false`)
 }
 
 /** Splits the part of a URL path after `prefix` into percent-decoded segments. */
@@ -316,7 +316,7 @@ export function segments(path: string, prefix: string): string[] {
     try {
       decoded = decodeURIComponent(name)
     } catch (cause) {
-      throw new DpsError('INVALID_ARGUMENT', `api: ${name} is not percent-encoded`, { cause })
+      throw new DpsError('INVALID_ARGUMENT', `api: ${name} has invalid percent-encoding`, { cause })
     }
     if (decoded === '' || decoded === '.' || decoded === '..' || decoded.includes('\0')) {
       throw new DpsError('INVALID_ARGUMENT', `api: ${JSON.stringify(decoded)} is not a valid name`)

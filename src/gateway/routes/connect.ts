@@ -149,7 +149,7 @@ async function readMessage(
   const body = await wholeBody(request, headBytes + bytesMax, () => tooLarge(bytesMax))
   // Connect would decode a second message before rejecting it.
   if (headBytes > 0 && body.length > headBytes && body.readUInt32BE(1) < body.length - headBytes) {
-    throw new DpsError('UNIMPLEMENTED', `api: ${method.name} takes only one message`)
+    throw new DpsError('UNIMPLEMENTED', `api: ${method.name} accepts only one message`)
   }
   if (!isJson) checkItems(body.subarray(headBytes), method.size)
   return (async function* () {
@@ -246,12 +246,15 @@ async function serve(
   const answer = await handler({ ...asked, body, signal: call.options.signal })
   // Connect reports a decoding failure as an internal error.
   if (answer.status === 500 && !current.isDecoded) {
-    throw new DpsError('INVALID_ARGUMENT', `api: not a message of ${call.name}`)
+    throw new DpsError('INVALID_ARGUMENT', `api: invalid request message for ${call.name}`)
   }
   await sendAnswer(answer, http, call)
   if (current.failure !== undefined) throw current.failure.thrown
   if (answer.status >= 400) {
-    throw new DpsError('INVALID_ARGUMENT', `api: refused with HTTP status ${answer.status}`)
+    throw new DpsError(
+      'INVALID_ARGUMENT',
+      `api: request rejected with HTTP status ${answer.status}`,
+    )
   }
 }
 

@@ -68,7 +68,7 @@ async function download(
   if (content.kind !== 'file') {
     content.close()
     throw new DpsError('INVALID_ARGUMENT', `${name} is a directory`, {
-      hint: `see its files with: dps-node ls ${name}`,
+      hint: `list its files with: dps-node ls ${name}`,
     })
   }
   const filename = query.get('filename') ?? names.at(-1) ?? name

@@ -128,7 +128,10 @@ export function guestRoutes(components: GuestRoutesComponents): Route[] {
       handler: async (http, call) => {
         const [, name, ...rest] = segments(http.path, FILES)
         if (name === undefined || name.includes('/') || rest.length > 0) {
-          throw new DpsError('INVALID_ARGUMENT', 'api: guests add single files')
+          throw new DpsError(
+            'INVALID_ARGUMENT',
+            'api: guests can only upload individual files, not folders',
+          )
         }
         const path = await freePath(namespace, sharedPath(call), name, call)
         // This also records the path in the audit log.
@@ -149,7 +152,7 @@ function isLocked({ principal: { verbs } }: ApiCall): boolean {
 function sharedPath({ principal }: ApiCall): string {
   const [path] = principal.paths
   if (path !== undefined) return path
-  throw new DpsError('NOT_FOUND', 'this link has ended')
+  throw new DpsError('NOT_FOUND', 'this link is no longer valid')
 }
 
 async function describe({ namespace, people }: GuestRoutesComponents, path: string, call: ApiCall) {

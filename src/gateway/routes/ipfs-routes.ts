@@ -63,9 +63,13 @@ function formatOf({ query, request }: HttpCall): keyof typeof FORMATS | 'file' {
   if (wanted === 'raw' || wanted === 'car') return wanted
   const { accept = '' } = request.headers
   if (wanted !== '') {
-    throw new DpsError('INVALID_ARGUMENT', `this gateway has no format ${wanted.slice(0, 100)}`, {
-      hint: 'use ?format=raw or ?format=car',
-    })
+    throw new DpsError(
+      'INVALID_ARGUMENT',
+      `this gateway does not support the format ${wanted.slice(0, 100)}`,
+      {
+        hint: 'use ?format=raw or ?format=car',
+      },
+    )
   }
   if (accept.includes(FORMATS.raw)) return 'raw'
   return accept.includes(FORMATS.car) ? 'car' : 'file'
@@ -80,9 +84,13 @@ async function openFile(ipfs: IpfsControl, cid: CID, { options }: ApiCall) {
   const { kind, sizeBytes } = await openUnixfs(cid, load)
   if (kind !== 'file') {
     const what = kind === 'symlink' ? 'a symlink' : 'a folder'
-    throw new DpsError('INVALID_ARGUMENT', `${cid} is ${what}, and this gateway shows only files`, {
-      hint: 'name a file, or add ?format=car to the address',
-    })
+    throw new DpsError(
+      'INVALID_ARGUMENT',
+      `${cid} is ${what}, but this gateway only serves files`,
+      {
+        hint: 'request a file, or add ?format=car to the URL',
+      },
+    )
   }
   const stream = (range: { offset?: number; length?: number } = {}) =>
     readUnixfs(cid, load, { ...range, blocksAhead: 1 })

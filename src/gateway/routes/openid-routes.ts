@@ -62,8 +62,8 @@ export function openIdRoutes({ openId, sessions, people }: OpenIdRoutesComponent
         const name = await openId.finish(new URL(`${sender.origin}${CALLBACK}?${query}`), state)
         const user = people.user(name)
         if (user === undefined) {
-          throw new DpsError('UNAUTHENTICATED', `${name} is no user of this drive`, {
-            hint: `an admin can change that: dps-node user add ${name}`,
+          throw new DpsError('UNAUTHENTICATED', `${name} is not a user of this drive`, {
+            hint: `an admin can add this user with: dps-node user add ${name}`,
           })
         }
         call.subject = name
@@ -89,7 +89,7 @@ function sendErrorPage({ response }: HttpCall, error: DpsError): void {
   const text = [message, hint].filter((each) => each !== '').map((each) => `<p>${escapeXml(each)}`)
   sendPage(
     response,
-    `<title>Not logged in</title><h1>Not logged in</h1>${text.join('')}<p><a href="/">Back to the login</a>`,
+    `<title>Not logged in</title><h1>Not logged in</h1>${text.join('')}<p><a href="/">Back to login</a>`,
     401,
   )
 }

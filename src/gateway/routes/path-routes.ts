@@ -149,7 +149,7 @@ async function put(
   const { path, query, request } = http
   if (request.headers['content-range'] !== undefined) {
     throw new DpsError('INVALID_ARGUMENT', 'api: PUT replaces the whole file', {
-      hint: 'to continue an upload, use /v1/uploads',
+      hint: 'to resume an upload, use /v1/uploads',
     })
   }
   allowOnly(query, query.has('draft') ? REPEATED_PARAMETERS : PUT_PARAMETERS)
@@ -218,7 +218,7 @@ async function expectedVersion(
   if (wanted === undefined) return parseCount(query.get('version'), 'version')
   const { cid, version } = await namespace.stat(clusterPath(path), options)
   if (cid !== undefined && matchesEtag(wanted, `"${formatCid(cid)}"`)) return version
-  throw new DpsError('ABORTED', 'the file has another content now')
+  throw new DpsError('ABORTED', 'the file has changed')
 }
 
 /**

@@ -44,7 +44,7 @@ export function probeRoutes({ node, metrics }: ProbeRoutesComponents): Route[] {
       else if (!sender.isLocal) {
         throw new DpsError(
           'UNAUTHENTICATED',
-          'other machines, and those of proxies, need a token for the metrics',
+          'a token is required to read the metrics from another machine or through a proxy',
           {
             hint: 'create one with: dps-node token create metrics --read-only',
           },
@@ -78,7 +78,7 @@ type Problem = NodeHealth['problems'][number]
 function withoutDetails(problems: readonly Problem[]): Problem[] {
   return [...new Set(problems.map(({ serviceId }) => serviceId))].map((serviceId) => ({
     serviceId,
-    message: 'details are shown only with the token',
+    message: 'details are only shown with a token',
     hint: 'run: dps-node status',
   }))
 }

@@ -45,8 +45,8 @@ export function sessionRoutes({
   const openForCode = async (code: string, browser: Browser) => {
     const secret = await sessions.open(code, browser)
     if (secret !== undefined) return secret
-    throw new DpsError('UNAUTHENTICATED', 'this login was used already, or is too old', {
-      hint: 'get another one with: dps-node web',
+    throw new DpsError('UNAUTHENTICATED', 'this login link has expired or was already used', {
+      hint: 'get a new one with: dps-node web',
     })
   }
   const openForPassword = async (
@@ -57,7 +57,7 @@ export function sessionRoutes({
     const user = people.user(name)
     // An unknown user and a wrong password get the same error, to prevent user enumeration.
     if (!(await isPassword(password, user?.password, attempt)) || user === undefined) {
-      throw new DpsError('UNAUTHENTICATED', 'the name or the password is wrong', {
+      throw new DpsError('UNAUTHENTICATED', 'incorrect name or password', {
         hint: 'an admin can set a new password: dps-node user set NAME --new-password',
       })
     }
@@ -67,8 +67,8 @@ export function sessionRoutes({
   const openForPasskey = async ({ user: name, passkey }: PasskeyLogin, call: LoginCall) => {
     const user = people.user(name)
     if (user === undefined || !(await passkeys.accepts(passkey, user.passkeys, call.host))) {
-      throw new DpsError('UNAUTHENTICATED', 'this passkey does not work here', {
-        hint: 'log in with the password, then add the passkey again',
+      throw new DpsError('UNAUTHENTICATED', 'this passkey is not valid here', {
+        hint: 'log in with your password, then add the passkey again',
       })
     }
     return sessions.openFor(user, call)
@@ -138,7 +138,7 @@ export function sessionRoutes({
         if (isKnown(principal)) sendNothing(http.response)
         // The error is sent rather than thrown, so that a mere session check doesn't appear in the
         // audit log as a rejected attempt.
-        else sendError(http, new DpsError('UNAUTHENTICATED', 'nobody has logged in here'))
+        else sendError(http, new DpsError('UNAUTHENTICATED', 'not logged in'))
       },
     },
   ]

@@ -53,9 +53,9 @@ const look = async () => {
   try {
     const { ok, problems = [] } = await (await fetch('/health')).json()
     if (ok) show('This node is running.', $('lead').dataset.well, [], false)
-    else show('This node is running, but needs attention.', 'What it reports:', problems, false)
+    else show('This node is running, but needs attention.', 'It reports these problems:', problems, false)
   } catch {
-    show('This node does not answer.', 'It was stopped, or is starting. This page notices when it is back.', [], true)
+    show('This node is not responding.', 'It has been stopped or is still starting. This page will update when it is back.', [], true)
   }
   setTimeout(look, 5000)
 }
@@ -91,8 +91,8 @@ export const startPage = (form: CommandForm) => `<!doctype html>
 <ul id="problems"></ul>
 </div>
 <section>
-<div><h2>Store a file; this prints its CID</h2><code>${commandIn(form, 'publish photo.jpg')}</code></div>
-<div><h2>Read it by that CID, here or on another node</h2><code>${commandIn(form, 'get CID')}</code></div>
+<div><h2>Store a file and print its CID</h2><code>${commandIn(form, 'publish photo.jpg')}</code></div>
+<div><h2>Download it by its CID, here or on another node</h2><code>${commandIn(form, 'get CID')}</code></div>
 <div><h2>Add a second machine</h2><code>${commandIn(form, 'cluster invite')}</code></div>
 <div><h2>See how this node is doing</h2><code>${commandIn(form, 'status')}</code></div>
 </section>

@@ -64,7 +64,10 @@ export function uploadRoutes({ uploads, transfer }: UploadRoutesComponents): Rou
     const { headers } = http.request
     const offset = parseCount(headers['upload-offset']?.toString(), 'Upload-Offset')
     if (offset === undefined || headers['content-type'] !== BODY_TYPE) {
-      throw new DpsError('INVALID_ARGUMENT', `api: PATCH needs Upload-Offset, and ${BODY_TYPE}`)
+      throw new DpsError(
+        'INVALID_ARGUMENT',
+        `api: PATCH requires Upload-Offset and the content type ${BODY_TYPE}`,
+      )
     }
     answer(http, 204, await append(await authorisedId(http, call), offset, http, call))
   }
@@ -141,8 +144,8 @@ function checksumOf({ request: { headers } }: HttpCall): UploadChecksum | undefi
   if (isAlgorithm(algorithm) && digest.length === CHECKSUM_BYTES[algorithm]) {
     return { algorithm, digest }
   }
-  throw new DpsError('INVALID_ARGUMENT', `api: Upload-Checksum ${JSON.stringify(header)}`, {
-    hint: 'give sha1 or sha256, a space, and the hash in base64',
+  throw new DpsError('INVALID_ARGUMENT', `api: invalid Upload-Checksum ${JSON.stringify(header)}`, {
+    hint: 'use sha1 or sha256, followed by a space and the base64 digest',
   })
 }
 
@@ -193,7 +196,7 @@ function newUpload({ request: { headers } }: HttpCall): NewUpload {
   if (sizeBytes === undefined) {
     throw new DpsError(
       'INVALID_ARGUMENT',
-      'api: an upload needs Upload-Length, the size of the file',
+      'api: an upload requires Upload-Length (the size of the file)',
     )
   }
   const metadata = parseMetadata(headers['upload-metadata']?.toString() ?? '')

@@ -72,7 +72,7 @@ async function putObjectAcl(request: S3Request): Promise<void> {
 async function isPublicIn(request: S3Request): Promise<boolean> {
   const body = await readXml(request, 'AccessControlPolicy')
   if ((headerOf(request, 'x-amz-acl') === undefined) === (body === undefined)) {
-    throw new S3Error('InvalidRequest', 'Send either the header x-amz-acl or an ACL in the body.')
+    throw new S3Error('InvalidRequest', 'Send either the x-amz-acl header or an ACL in the body.')
   }
   const isPublic = body === undefined ? wantsPublicRead(request) : isPublicList(request, body)
   request.call.subject = isPublic ? PUBLIC_READ : 'private'
@@ -91,8 +91,8 @@ function isPublicList(request: S3Request, body: XmlElement): boolean {
   if (grants.every((grant) => grant === own || grant === everybody)) {
     return grants.includes(everybody)
   }
-  const why = 'An ACL can only grant FULL_CONTROL to the owner, and READ to the group AllUsers.'
-  throw new S3Error('NotImplemented', `${why} Access keys decide who else may do what.`)
+  const why = 'An ACL can only grant FULL_CONTROL to the owner and READ to the AllUsers group.'
+  throw new S3Error('NotImplemented', `${why} Use access keys to grant other permissions.`)
 }
 
 function sendAcl(request: S3Request, isPublic: boolean): void {

@@ -25,7 +25,7 @@ export function isAdmin({ call: { principal } }: S3Request): boolean {
  */
 export function checkAdmin(request: S3Request, what: string, instead = ''): void {
   if (isAdmin(request)) return
-  throw new S3Error('AccessDenied', `Only a key for all buckets can ${what}.${instead}`)
+  throw new S3Error('AccessDenied', `Only a key with access to all buckets can ${what}.${instead}`)
 }
 
 /** Checks whether the request asks for the canned ACL `public-read`. */

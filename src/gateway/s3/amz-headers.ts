@@ -47,7 +47,7 @@ export function addPresigned({ request, query }: HttpCall): void {
 export function headerValueOf(name: string, text: string): string {
   const value = Buffer.from(text).toString('latin1')
   if (/^[\w!#$%&'*+.^`|~-]+$/.test(name) && /^[\t -~\x80-\xff]*$/.test(value)) return value
-  throw invalidArgument(name, text, `${name} has a character that a header can't have.`)
+  throw invalidArgument(name, text, `${name} contains a character that is not allowed in a header.`)
 }
 
 /** The checksums of an empty body, as pairs of parameter name and base64 value. */

@@ -133,7 +133,7 @@ function checkWhole(expected: ExpectedChecksum, checksum: ObjectDetails['checksu
   if (checksum?.algorithm !== expected.algorithm) {
     throw new S3Error(
       'InvalidRequest',
-      `The parts have no ${name} from which that of the object follows.`,
+      `The ${name} of the object can't be derived from the checksums of its parts.`,
     )
   }
   const accepted = [checksum.value, checksum.value.replace(PART_COUNT, '')]

@@ -86,7 +86,7 @@ async function deleteOne(request: S3Request, object: XmlElement) {
   try {
     const unknown = Object.keys(object).find((name) => !OBJECT_FIELDS.includes(name))
     if (unknown !== undefined) {
-      throw new S3Error('NotImplemented', `DeleteObjects doesn't know ${unknown}.`)
+      throw new S3Error('NotImplemented', `DeleteObjects does not support ${unknown}.`)
     }
     if (Key === '') throw new S3Error('MalformedXML')
     checkVersionId(id ?? '')

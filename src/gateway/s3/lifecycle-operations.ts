@@ -132,7 +132,7 @@ function describeScope({ prefix: Prefix, form }: LifecycleRule): XmlFields {
 function checkNames(element: XmlElement, known: readonly string[]): void {
   const unknown = Object.keys(element).find((name) => !known.includes(name))
   if (unknown === undefined) return
-  throw new S3Error('NotImplemented', `Rules for the lifecycle of objects can't have ${unknown}.`)
+  throw new S3Error('NotImplemented', `Lifecycle rules do not support ${unknown}.`)
 }
 
 function daysOf(rule: XmlElement, name: string, field: string): number | undefined {

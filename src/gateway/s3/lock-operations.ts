@@ -230,7 +230,7 @@ async function changeLock(
 function mayBypass(request: S3Request): boolean {
   if (headerOf(request, 'x-amz-bypass-governance-retention')?.toLowerCase() !== 'true') return false
   if (isAdmin(request)) return true
-  throw new S3Error('AccessDenied', 'Only a key for all buckets can bypass a lock.')
+  throw new S3Error('AccessDenied', 'Only a key with access to all buckets can bypass a lock.')
 }
 
 /**

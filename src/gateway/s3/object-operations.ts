@@ -307,10 +307,7 @@ async function checkPublicRead(request: S3Request, object: StoredObject): Promis
   if (!rights.mayRead(object)) throw new S3Error('AccessDenied')
   const changesHeaders = [...http.query.keys()].some((name) => name.startsWith('response-'))
   if (changesHeaders && isAnonymous(call.principal)) {
-    throw new S3Error(
-      'InvalidRequest',
-      'Only a signed request can choose the headers of its answer.',
-    )
+    throw new S3Error('InvalidRequest', 'Only a signed request can override response headers.')
   }
 }
 

@@ -41,14 +41,14 @@ const only = <T extends z.core.$ZodLooseShape>(shape: T) =>
         : 'must be an object',
   })
 
-const TEXT = z.string('must be a text')
+const TEXT = z.string('must be a string')
 const EVERYBODY =
-  'must be "*". For single programs, create keys: dps-node s3 key create --path /photos'
+  'must be "*". To give access to a specific app, create a key: dps-node s3 key create --path /photos'
 const PREFIXES = z.optional(only({ 's3:prefix': listOf(TEXT) }))
 
 const STATEMENT = only({
   Sid: z.optional(TEXT),
-  Effect: z.literal('Allow', 'must be "Allow". Allow only the prefixes that are public'),
+  Effect: z.literal('Allow', 'must be "Allow". List only the prefixes that should be public'),
   Principal: z.union(
     [z.literal('*'), z.strictObject({ AWS: z.union([z.literal('*'), z.tuple([z.literal('*')])]) })],
     EVERYBODY,
@@ -125,7 +125,7 @@ function actionOf(name: string): PublicAction {
   const action = PUBLIC_ACTIONS.find((each) => `s3:${each}`.toLowerCase() === name.toLowerCase())
   if (action !== undefined) return action
   const all = PUBLIC_ACTIONS.map((each) => `s3:${each}`).join(', ')
-  throw refused(`The action ${name} can't be public. These can: ${all}`)
+  throw refused(`The action ${name} can't be made public. Supported actions: ${all}`)
 }
 
 /**
@@ -134,9 +134,9 @@ function actionOf(name: string): PublicAction {
 function keysOf(resource: string, bucket: string): string | undefined {
   const arn = `arn:aws:s3:::${bucket}`
   if (resource === arn) return undefined
-  if (resource === `${arn}/`) throw refused(`The resource ${resource} needs a key, or a *`)
+  if (resource === `${arn}/`) throw refused(`The resource ${resource} needs a key or a *`)
   if (resource.startsWith(`${arn}/`)) return patternOf(resource.slice(arn.length + 1))
-  throw refused(`The resource ${resource} is not ${arn} or below it`)
+  throw refused(`The resource ${resource} is neither ${arn} nor inside it`)
 }
 
 /** Returns the prefix patterns of a statement's condition, or undefined if it has no condition. */
@@ -144,7 +144,7 @@ function prefixesOf(condition: z.infer<typeof STATEMENT>['Condition']): string[]
   const equal = condition?.StringEquals?.['s3:prefix']
   const like = condition?.StringLike?.['s3:prefix']
   if (equal !== undefined && like !== undefined) {
-    throw refused('StringEquals and StringLike need a statement each')
+    throw refused('StringEquals and StringLike must be in separate statements')
   }
   if (equal?.some((prefix) => prefix.includes('*'))) {
     throw refused('A prefix with a * needs StringLike, not StringEquals')
@@ -155,7 +155,7 @@ function prefixesOf(condition: z.infer<typeof STATEMENT>['Condition']): string[]
 function patternOf(text: string): string {
   const pattern = text.replace(/\*+$/, '*')
   if (!/\*.|\?|\$\{|\p{Surrogate}/su.test(pattern)) return pattern
-  throw refused(`${text} has a variable or a wildcard. Only a * at the end is possible`)
+  throw refused(`${text} contains a variable or a wildcard. Only a trailing * is supported`)
 }
 
 function refused(why: string): S3Error {

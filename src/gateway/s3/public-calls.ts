@@ -202,7 +202,7 @@ export class PublicCalls {
     const count = (this.#changes.get(network) ?? 0) + changes
     this.#changes.set(network, count)
     if (count <= CHANGES_MAX) return
-    const what = `more than ${CHANGES_MAX} changes in a minute from your address without a key`
+    const what = `more than ${CHANGES_MAX} anonymous changes per minute from your address`
     throw new DpsError('RESOURCE_EXHAUSTED', what, { hint: 'wait a minute' })
   }
 
@@ -227,6 +227,6 @@ export class PublicCalls {
 function checkPublicKey(key: string): void {
   const names = key.split(/[/\\]/)
   if (!names.includes('..') && names.length <= KEY_LEVELS_MAX) return
-  const rule = `can't have '..' as a name, nor more than ${KEY_LEVELS_MAX} levels`
+  const rule = `can't contain a '..' segment or have more than ${KEY_LEVELS_MAX} levels`
   throw new S3Error('AccessDenied', `The key of a public upload ${rule}.`)
 }

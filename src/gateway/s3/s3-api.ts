@@ -335,7 +335,7 @@ export class S3Api {
     throw new S3Error(
       'InvalidRequest',
       `The authorization mechanism you have provided is not supported. Please use ${ALGORITHM}.`,
-      { fields: { Hint: 'The setting s3.signature_v2 of this node is off.' } },
+      { fields: { Hint: 'The s3.signature_v2 setting is disabled on this node.' } },
     )
   }
 

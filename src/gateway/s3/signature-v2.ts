@@ -102,7 +102,7 @@ function refuseAmbiguous(search: string): void {
   for (const [name, value] of new URLSearchParams(search)) {
     const [, ...further] = value.split('&')
     if (isSigned(name) && further.some((part) => isSigned(part.split('=')[0]!))) {
-      throw invalidArgument(name, value, 'This value needs signature version 4.')
+      throw invalidArgument(name, value, 'This value requires Signature Version 4.')
     }
   }
 }

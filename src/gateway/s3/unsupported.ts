@@ -46,12 +46,12 @@ interface Demand {
 
 const CREATING = ['PutObject', 'CopyObject', 'CreateMultipartUpload']
 const COPYING = ['CopyObject', 'UploadPart']
-const NO_GRANTS = 'Access keys and the bucket policy decide who may do what.'
+const NO_GRANTS = 'Permissions are controlled by access keys and the bucket policy.'
 const NO_ENCRYPTION =
-  'This node does not encrypt objects. Switch server-side encryption off in the client (OpenTofu and Terraform: encrypt = false; AWS CLI: no --sse; rclone: no server_side_encryption). Instead, encrypt in the client (restic, rclone crypt, the state encryption of OpenTofu), or encrypt the disks of the nodes.'
+  'This node does not encrypt objects. Turn off server-side encryption in the client (OpenTofu and Terraform: encrypt = false; AWS CLI: no --sse; rclone: no server_side_encryption). Instead, encrypt in the client (restic, rclone crypt, the state encryption of OpenTofu), or encrypt the disks of the nodes.'
 const CANNED_ACLS =
   /^(private|public-read(-write)?|(authenticated|aws-exec|bucket-owner)-read|bucket-owner-full-control|log-delivery-write)$/
-const NO_CONDITION = 'It would not check this condition.'
+const NO_CONDITION = 'The condition would not be checked.'
 
 /**
  * Features that a client relies on when it sends certain headers, and which therefore must not be
@@ -73,25 +73,25 @@ const DEMANDS: readonly Demand[] = [
     values: ['BucketOwnerEnforced', 'BucketOwnerPreferred', 'ObjectWriter'],
     hint: NO_GRANTS,
   },
-  { headers: /^x-amz-object-lock-/, operations: CREATING, hint: 'It would lock nothing.' },
+  { headers: /^x-amz-object-lock-/, operations: CREATING, hint: 'Nothing would be locked.' },
   {
     headers: /^x-amz-bucket-object-lock-enabled$/,
     values: ['false', 'true'],
-    hint: 'It would lock nothing.',
+    hint: 'Nothing would be locked.',
   },
-  { headers: /^x-amz-mfa$/, hint: 'MFA Delete does not exist here.' },
+  { headers: /^x-amz-mfa$/, hint: 'MFA Delete is not supported.' },
   { headers: /^x-amz-write-offset-bytes$/, hint: 'It would replace the object, not append to it.' },
   {
     headers: /^x-amz-meta-snowball-auto-extract$/,
-    hint: 'MinIO unpacks such an archive, but this node would only store it. Upload its files one by one.',
+    hint: 'MinIO unpacks such an archive, but this node would only store it. Upload its files individually.',
   },
   { headers: /^x-amz-rename-source/, hint: 'Copy the object, then delete it.' },
-  { headers: /^x-amz-copy-source$/, operations: COPYING, hint: 'It would copy nothing.' },
+  { headers: /^x-amz-copy-source$/, operations: COPYING, hint: 'Nothing would be copied.' },
   { headers: /^x-amz-copy-source-if-/, operations: COPYING, hint: NO_CONDITION },
   {
     headers: /^x-amz-copy-source-range$/,
     operations: ['UploadPart'],
-    hint: 'It copies whole objects.',
+    hint: 'Only whole objects can be copied.',
   },
   {
     headers: /^x-amz-if-(?!match-(size|last-modified-time|initiated-time)$)/,
@@ -133,7 +133,7 @@ export function refuseUnsupported(
     // or delete the object.
     if (isRead && !SUBRESOURCES.has(name)) continue
     const hint = name === 'encryption' ? ` ${NO_ENCRYPTION}` : ''
-    throw new S3Error('NotImplemented', `The parameter ${name} is not implemented here.${hint}`)
+    throw new S3Error('NotImplemented', `The parameter ${name} is not supported.${hint}`)
   }
   if (Object.keys(headers).some((name) => DEMANDING.test(name))) {
     refuseDemands(operation, Object.entries(headers))
@@ -148,7 +148,7 @@ export function refuseUnsupported(
 export function refuseDemands(operation: string, headers: Iterable<[string, unknown]>): void {
   for (const [name, value] of headers) {
     if (name === 'x-amz-acl' && !CANNED_ACLS.test(`${value}`)) {
-      throw invalidArgument(name, `${value}`, 'There is no such ACL. Use private or public-read.')
+      throw invalidArgument(name, `${value}`, 'Unknown ACL. Use private or public-read.')
     }
     const demand = DEMANDS.find((each) => each.headers.test(name))
     if (demand === undefined) continue

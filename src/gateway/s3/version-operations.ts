@@ -29,7 +29,7 @@ export async function putBucketVersioning(request: S3Request): Promise<void> {
   const status = textOf(wanted ?? {}, 'Status')
   if (status !== 'Enabled' && status !== 'Suspended') throw new S3Error('MalformedXML')
   if (textOf(wanted!, 'MfaDelete') === 'Enabled') {
-    throw new S3Error('NotImplemented', "Versions can't be protected by a second factor.")
+    throw new S3Error('NotImplemented', 'MFA Delete is not supported.')
   }
   const isLocked = (await buckets.locks.ofBucket(bucket, call.options)) !== undefined
   if (isLocked && status === 'Suspended') {

@@ -150,6 +150,6 @@ function splits(host: string): Reading[] {
 function unknownDomain({ bucket, domain }: Reading): S3Error {
   return new S3Error(
     'InvalidRequest',
-    `The host ${bucket}.${domain} seems to name the bucket ${bucket}, but virtual-hosted addresses are not set up for ${domain}. Switch the client to path-style addresses, or add ${domain} to the setting s3.domains. If ${bucket}.${domain} is the name of the node, add that instead.`,
+    `The host ${bucket}.${domain} seems to refer to the bucket ${bucket}, but virtual-hosted addresses are not set up for ${domain}. Switch the client to path-style addresses, or add ${domain} to the s3.domains setting. If ${bucket}.${domain} is the name of the node, add that instead.`,
   )
 }

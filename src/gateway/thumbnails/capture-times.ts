@@ -124,7 +124,7 @@ export class CaptureTimes {
     if (format === 'bitmap') return
     const mediainfo = findLibrary(this.#decoders, 'mediainfo')
     if (mediainfo === undefined)
-      throw new DpsError('UNAVAILABLE', 'the decoder mediainfo is missing')
+      throw new DpsError('UNAVAILABLE', 'the mediainfo decoder is missing')
     yield { type: 'container', sizeBytes, isVideo: isVideo(format), mediainfo }
   }
 

@@ -64,7 +64,8 @@ export class DecoderProcess {
     clearTimeout(this.#idle)
     const child = this.isRunning ? this.#child! : await this.#start()
     const running = childController(options.signal)
-    const giveUp = () => running.abort(new DpsError('UNAVAILABLE', 'the file cannot be read now'))
+    const giveUp = () =>
+      running.abort(new DpsError('UNAVAILABLE', 'the file cannot be read right now'))
     const timeout = setTimeout(giveUp, this.#timeoutMs)
     const stopWatching = watchMemory(child.pid!, options.memoryBytes, giveUp)
     child.once('disconnect', giveUp)
@@ -135,7 +136,7 @@ export class DecoderProcess {
     // there were no listener.
     child.on('error', () => {})
     await once(child, 'spawn').catch((cause) => {
-      throw new DpsError('UNAVAILABLE', 'the decoder for pictures cannot be started', { cause })
+      throw new DpsError('UNAVAILABLE', 'cannot start the image decoder', { cause })
     })
     preferForOomKill(child.pid!)
     this.#child = child

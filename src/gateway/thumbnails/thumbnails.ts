@@ -224,6 +224,6 @@ export class Thumbnails {
   #memoryBytes(): number {
     const bytes = (this.#init.memoryBytes ?? decoderMemoryBytes)()
     if (bytes >= MEMORY_BYTES_MIN) return bytes
-    throw new DpsError('UNAVAILABLE', 'this machine has too little free memory for the picture')
+    throw new DpsError('UNAVAILABLE', 'not enough free memory on this machine to create a preview')
   }
 }

@@ -72,13 +72,13 @@ export async function videoFrame(
       windowsHide: true,
       signal,
     })
-    if (stdout.length === 0) throw new DpsError('INVALID_ARGUMENT', 'ffmpeg has found no frame')
+    if (stdout.length === 0) throw new DpsError('INVALID_ARGUMENT', 'ffmpeg found no frame')
     return stdout
   } catch (cause) {
     signal.throwIfAborted()
     const hasStarted = (cause as NodeJS.ErrnoException).syscall === undefined
     if (hasStarted && !source.lacksBytes) return new Uint8Array()
-    throw new DpsError('UNAVAILABLE', 'the video cannot be read now', { cause })
+    throw new DpsError('UNAVAILABLE', 'the video cannot be read right now', { cause })
   } finally {
     source.close()
   }

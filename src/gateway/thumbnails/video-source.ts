@@ -91,7 +91,7 @@ export class VideoSource {
       const length = Math.min(PIECE_BYTES, end - offset)
       this.#readBytes += length
       if (this.#readBytes > READ_BYTES_MAX)
-        throw new DpsError('RESOURCE_EXHAUSTED', 'ffmpeg reads too much')
+        throw new DpsError('RESOURCE_EXHAUSTED', 'ffmpeg exceeded its read limit')
       this.#unfinishedReads++
       const piece = await readRange(this.#file, { offset, length, signal: this.#closing.signal })
       this.#unfinishedReads--

@@ -133,7 +133,7 @@ export class Certificates extends WorkerPart {
       onError: (err) => {
         components.log.warn(
           { err },
-          'the API has no certificate yet, so other machines can’t use it',
+          'the API has no certificate yet, so other machines can’t connect',
         )
         for (const tell of this.#waiting) tell(err)
       },
@@ -243,7 +243,7 @@ export class Certificates extends WorkerPart {
       await saveCertificate(table, own)
       this.#isSaved = true
     } catch (err) {
-      log.debug({ err }, 'the certificate of the API is not stored yet')
+      log.debug({ err }, 'could not save the API certificate; will retry')
     }
   }
 

@@ -21,8 +21,8 @@ export function checksumOf(request: DavRequest): BodyChecksum | undefined {
   if (!header) return undefined
   const [, type = '', hex = ''] = /^(\w+):([0-9A-F]+)$/.exec(header.toUpperCase()) ?? []
   if (UPLOAD_HASH_TYPES.includes(type)) return { type, digest: Buffer.from(hex, 'hex') }
-  throw new DavError(400, `OC-Checksum can't be ${header.slice(0, 100)}`, {
-    hint: `give one of ${UPLOAD_HASH_TYPES.join(', ')}, a colon, and the hash in hexadecimal digits`,
+  throw new DavError(400, `invalid OC-Checksum: ${header.slice(0, 100)}`, {
+    hint: `use one of ${UPLOAD_HASH_TYPES.join(', ')}, followed by a colon and the hash in hexadecimal`,
   })
 }
 
@@ -45,7 +45,7 @@ export async function* verified(
  */
 export function checkDigest(digest: Buffer, checksum: BodyChecksum): void {
   if (digest.equals(checksum.digest)) return
-  throw new DavError(400, 'the bytes have another checksum than OC-Checksum', {
-    hint: 'send the file again',
+  throw new DavError(400, 'the uploaded data does not match OC-Checksum', {
+    hint: 'upload the file again',
   })
 }

@@ -37,7 +37,7 @@ export async function get(request: DavRequest): Promise<void> {
   const info = await statOf(request, path)
   if (info === undefined) throw notFound(path)
   if (info.kind === 'directory') {
-    throw new DavError(405, `${path} is a folder`, { hint: 'open it in the web app of this node' })
+    throw new DavError(405, `${path} is a folder`, { hint: 'open it in the web app' })
   }
   const content = await namespace.open(path, openOptionsOf(http, call))
   http.response.setHeader('last-modified', dateOf(content.info))
@@ -141,9 +141,9 @@ function mtimeIn(header: string | undefined): bigint | undefined {
 export async function mkcol(request: DavRequest): Promise<void> {
   const { namespace, call, path } = request
   if ((await readBytes(request, BODY_BYTES_MAX)).byteLength > 0) {
-    throw new DavError(415, 'a body of MKCOL has no meaning here')
+    throw new DavError(415, 'MKCOL does not accept a request body')
   }
-  if ((await statOf(request, path)) !== undefined) throw new DavError(405, `${path} exists`)
+  if ((await statOf(request, path)) !== undefined) throw new DavError(405, `${path} already exists`)
   await checkParent(request, path)
   expectedVersion(request, undefined)
   await checkLocks(request, [path], { isMember: true })
@@ -156,7 +156,7 @@ export async function mkcol(request: DavRequest): Promise<void> {
  */
 export async function remove(request: DavRequest): Promise<void> {
   const { path } = request
-  if (path === '/') throw new DavError(403, 'the whole drive can’t be removed')
+  if (path === '/') throw new DavError(403, 'the root folder can’t be deleted')
   const info = await statOf(request, path)
   if (info === undefined) throw notFound(path)
   expectedVersion(request, info)
@@ -261,20 +261,20 @@ async function transferTo(
   const info = await statOf(request, path)
   if (info === undefined) throw notFound(path)
   if (`${to}/`.startsWith(`${path}/`) || `${path}/`.startsWith(`${to}/`)) {
-    throw new DavError(403, `${path} and ${to} contain each other`)
+    throw new DavError(403, `the source ${path} and the destination ${to} overlap`)
   }
   await checkParent(request, to)
   const there = await statOf(request, to)
   const { version } = expectedVersion(request, info)
   const mayReplace = mayOverwrite(request)
-  if (there !== undefined && !mayReplace) throw new DavError(412, `${to} exists`)
+  if (there !== undefined && !mayReplace) throw new DavError(412, `${to} already exists`)
   const isReplaced = there !== undefined
   await checkLocks(request, [to], { isMember: !isReplaced, isWithBelow: isReplaced })
   // A file replaces another file atomically. In other cases the destination is removed first, so
   // that folders are never merged.
   const isFile = info.kind === 'file' && there?.kind === 'file'
   if (isReplaced && !isFile && request.dialect.replacesOnlyFiles)
-    throw new DavError(412, `${to} exists`)
+    throw new DavError(412, `${to} already exists`)
   if (isReplaced && !isFile)
     await request.namespace.remove(to, { recursive: true }, request.call.options)
   const versions = {

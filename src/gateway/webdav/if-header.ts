@@ -27,7 +27,7 @@ const PIECE = /\s*(?:<([^<>]*)>|\[((?:W\/)?"[^"]*")\]|(\()|(\))|(Not)\b)/iy
  */
 export function parseIf(header: string | undefined): ConditionList[] {
   if (header === undefined) return []
-  const invalid = () => new DavError(400, 'the header If is malformed')
+  const invalid = () => new DavError(400, 'the If header is malformed')
   const lists: ConditionList[] = []
   let resource: string | undefined
   let open: Condition[] | undefined

@@ -41,7 +41,7 @@ export async function lock(request: DavRequest): Promise<void> {
     return
   }
   const depth = depthOf(request, 'infinity')
-  if (depth === '1') throw new DavError(400, 'a lock has the depth 0 or infinity')
+  if (depth === '1') throw new DavError(400, 'the lock depth must be 0 or infinity')
   authoriseLock(call, path)
   const info = await statOf(request, path)
   expectedVersion(request, info)
@@ -50,7 +50,7 @@ export async function lock(request: DavRequest): Promise<void> {
   const wanted = { path, ttlMs, ...scopeIn(document), isDeep: depth === 'infinity' }
   const owner = childOf(document, 'owner')
   const note = owner === undefined ? '' : contentOf(owner)
-  if (note.length > NOTE_CHARACTERS_MAX) throw new DavError(413, 'the owner is too long')
+  if (note.length > NOTE_CHARACTERS_MAX) throw new DavError(413, 'the lock owner is too long')
   const made = await locks.lock({ ...wanted, note, user: call.memory.party.name }, call.options)
   if (made === undefined) throw locked(path)
   http.response.setHeader('lock-token', `<${TOKEN}${made.id}>`)
@@ -88,7 +88,7 @@ function scopeIn(document: XmlNode): { isExclusive: boolean } {
   const isShared = childOf(scope, 'shared') !== undefined
   const isWrite = childOf(childOf(document, 'locktype'), 'write') !== undefined
   if (isWrite && isExclusive !== isShared) return { isExclusive }
-  throw new DavError(400, 'a lock is for writing, and exclusive or shared')
+  throw new DavError(400, 'a lock must be a write lock, and either exclusive or shared')
 }
 
 async function sendLock(
@@ -114,7 +114,7 @@ export async function unlock(request: DavRequest): Promise<void> {
   const { locks, call, path } = request
   // The `webdav` npm package omits the angle brackets.
   const token = headerOf(request, 'lock-token')?.replace(/^<(.*)>$/, '$1')
-  if (!token) throw new DavError(400, 'the header Lock-Token is missing')
+  if (!token) throw new DavError(400, 'the Lock-Token header is missing')
   const held = (await locks.on(path, call.options)).find(({ id }) => TOKEN + id === token)
   if (held) authoriseLock(call, held.path)
   const isUnlocked =
@@ -160,7 +160,7 @@ export async function checkLocks(
 export async function checkParent(request: DavRequest, path: string): Promise<void> {
   const parent = path.slice(0, path.lastIndexOf('/')) || '/'
   if ((await statOf(request, parent))?.kind === 'directory') return
-  throw new DavError(409, `there is no folder ${parent}`)
+  throw new DavError(409, `the folder ${parent} does not exist`)
 }
 
 function locked(path: string): DavError {
@@ -184,7 +184,7 @@ async function checkConditions(request: DavRequest): Promise<Set<string>> {
       resource === undefined ? request.path : pathOfLink(request.http, resource, request.dialect)
     if (await areMet(request, path, conditions)) return submitted
   }
-  throw new DavError(412, 'a condition in the header If is not met')
+  throw new DavError(412, 'a condition in the If header is not met')
 }
 
 async function areMet(

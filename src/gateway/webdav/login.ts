@@ -121,7 +121,7 @@ export class BasicLogins {
 }
 
 function wrong(): DpsError {
-  return new DpsError('UNAUTHENTICATED', 'the name, the password or the token is wrong', {
+  return new DpsError('UNAUTHENTICATED', 'incorrect name, password or token', {
     hint: 'if you have forgotten your password, ask an admin for a new one',
   })
 }

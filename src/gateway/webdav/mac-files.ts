@@ -94,7 +94,11 @@ export class MacFiles {
       }
       case 'MOVE': {
         const to = pathOfLink(http, headerOf(request, 'destination') ?? '')
-        if (!NAME.test(to)) throw new DavError(403, `${path} can’t become a file that others see`)
+        if (!NAME.test(to))
+          throw new DavError(
+            403,
+            `${path} is Finder metadata and can’t be renamed to a regular file`,
+          )
         this.#files.delete(path)
         this.#files.set(to, bytes)
         break
@@ -105,7 +109,7 @@ export class MacFiles {
       case 'UNLOCK':
         break
       default:
-        throw new DavError(403, `${method} is not for files that Finder keeps for itself`)
+        throw new DavError(403, `${method} is not supported for Finder metadata files`)
     }
     sendStatus(request, 204)
   }

@@ -39,7 +39,8 @@ export function expectedVersion(
           etag: request.dialect.etagOf(info) ?? 'none',
           modifiedMs: mtimeOf(info),
         })
-  if (!isMet) throw new DavError(412, `${request.path} is not as the request expects it`)
+  if (!isMet)
+    throw new DavError(412, `${request.path} does not meet the preconditions of the request`)
   return { version: info?.version ?? 0 }
 }
 

@@ -76,9 +76,13 @@ export async function propfind(
   if (info === undefined) throw notFound(path)
   const isListing = depth > 0 && info.kind === 'directory'
   if (isListing && depth > 1 && !request.dialect.isGenerous) {
-    throw new DavError(403, 'ask for one folder after the other, with the header Depth: 1', {
-      condition: 'propfind-finite-depth',
-    })
+    throw new DavError(
+      403,
+      'recursive listings are not supported; list one folder at a time with Depth: 1',
+      {
+        condition: 'propfind-finite-depth',
+      },
+    )
   }
   if (isListing) await call.memory.reserveAnswer(LISTING_BYTES, call.options)
   const pages = treeOf(request, info, isListing ? depth : 0)
@@ -205,7 +209,7 @@ export async function proppatch(request: DavRequest): Promise<void> {
     if (step.namespace !== DAV || !(isRemoval || step.name === 'set')) return []
     return childrenOf(childOf(step, 'prop')).map((property) => ({ property, isRemoval }))
   })
-  if (changes.length === 0) throw new DavError(400, 'the XML changes no property')
+  if (changes.length === 0) throw new DavError(400, 'the request does not change any property')
   await checkLocks(request, [request.path])
   const info = await statOf(request, request.path)
   if (info === undefined) throw notFound(request.path)

@@ -100,7 +100,7 @@ export interface DavRequest extends DavComponents {
  */
 export function pathIn(path: string, prefix = PREFIX): string {
   // Some clients send a fragment by mistake, and ignoring it would address a different file.
-  if (path.includes('#')) throw new DavError(400, `${path.slice(0, 200)} has a fragment`)
+  if (path.includes('#')) throw new DavError(400, `${path.slice(0, 200)} contains a URL fragment`)
   if (path === prefix || path === `${prefix}/`) return '/'
   return `/${segments(path, prefix).join('/')}`
 }
@@ -126,7 +126,7 @@ export function pathOfLink({ request }: HttpCall, link: string, dialect = PLAIN)
   const isHere = url !== null && url.host === URL.parse(`${url.protocol}//${host}`)?.host
   const path = isHere ? dialect.pathIn(url.pathname) : undefined
   if (path !== undefined) return path
-  throw new DavError(502, `${link.slice(0, 200)} is not below ${dialect.prefix}/ on this node`)
+  throw new DavError(502, `${link.slice(0, 200)} is not under ${dialect.prefix}/ on this node`)
 }
 
 /**
@@ -158,7 +158,7 @@ export function headerOf({ http }: Pick<DavRequest, 'http'>, name: string): stri
 export function depthOf(request: DavRequest, otherwise: string): string {
   const depth = headerOf(request, 'depth')?.toLowerCase() ?? otherwise
   if (['0', '1', 'infinity'].includes(depth)) return depth
-  throw new DavError(400, `the header Depth can't be ${depth.slice(0, 20)}`)
+  throw new DavError(400, `invalid Depth header: ${depth.slice(0, 20)}`)
 }
 
 /**
@@ -171,7 +171,8 @@ export async function readBytes({ http, transfer }: DavRequest, bytesMax: number
     let bytes = 0
     for await (const piece of source) {
       bytes += piece.byteLength
-      if (bytes > bytesMax) throw new DavError(413, `the body has more than ${bytesMax} bytes`)
+      if (bytes > bytesMax)
+        throw new DavError(413, `the request body is larger than ${bytesMax} bytes`)
       pieces.push(Buffer.from(piece))
     }
     return Buffer.concat(pieces)

@@ -52,7 +52,8 @@ const XML_NAMESPACE = 'http://www.w3.org/XML/1998/namespace'
  * @throws DavError if the document is malformed or too large, or has a different root element
  */
 export async function parseDocument(text: string, root: string, namespace = DAV): Promise<XmlNode> {
-  const invalid = (cause?: unknown) => new DavError(400, `the XML is not a ${root}`, { cause })
+  const invalid = (cause?: unknown) =>
+    new DavError(400, `the request body is not a valid ${root} document`, { cause })
   if (text.split('<').length > BRACKETS_MAX)
     throw new DavError(413, 'the XML has too many elements')
   let found: XmlNode
@@ -86,7 +87,7 @@ function withDeclared(outer: Prefixes, attributes: XmlTag['attributes']): Prefix
     const prefix = attribute.slice('xmlns:'.length)
     if (prefix !== '' && namespace === '') throw new DavError(400, `${attribute} is empty`)
     if (namespace.length > NAMESPACE_CHARACTERS_MAX || prefixes.size > PREFIXES_MAX) {
-      throw new DavError(400, 'the namespaces are too long, or too many')
+      throw new DavError(400, 'the XML has too many namespaces, or one that is too long')
     }
     prefixes.set(prefix, namespace)
   }

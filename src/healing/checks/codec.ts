@@ -68,10 +68,10 @@ export function encodeChallenge({ nonce, ranges }: Challenge): Uint8Array {
 export function decodeChallenge(bytes: Uint8Array): Challenge {
   const limits = { ranges: RANGES_MAX }
   const { nonce, ranges } = decodeMessage('check', () => ProveRequest.decode(bytes, { limits }))
-  if (nonce.byteLength !== NONCE_BYTES) throw bad('the nonce has a wrong length')
+  if (nonce.byteLength !== NONCE_BYTES) throw bad('the nonce has the wrong length')
   for (const { digest, offset, length } of ranges) {
     const isDigest = digest.byteLength === DIGEST_BYTES
-    if (!isDigest || offset + length > MAX_CHUNK_BYTES) throw bad('invalid range of a chunk')
+    if (!isDigest || offset + length > MAX_CHUNK_BYTES) throw bad('invalid chunk range')
   }
   return { nonce, ranges }
 }

@@ -151,7 +151,7 @@ export class CopiesCheck implements Part {
       name: 'copies-check',
       retryMinMs: RETRY_MS,
       retryMaxMs: DAY_MS,
-      onError: (err) => log.warn({ err }, 'the daily check of the copies failed'),
+      onError: (err) => log.warn({ err }, 'the daily check of stored copies failed'),
     })
   }
 
@@ -200,7 +200,7 @@ export class CopiesCheck implements Part {
         return reply && decodeReadBackReport(reply.payload, cids.length)
       } catch (err) {
         options.signal?.throwIfAborted()
-        this.#log.debug({ peer: peerId, err }, 'a node could not read its copies back')
+        this.#log.debug({ peer: peerId, err }, 'a node could not read back its copies')
         return undefined
       }
     }
@@ -250,7 +250,7 @@ export class CopiesCheck implements Part {
       for (const peerId of members.others()) {
         await this.#audit(peerId, { signal }).catch((err) => {
           signal.throwIfAborted()
-          this.#log.debug({ peer: peerId, err }, 'a node could not be asked for proofs')
+          this.#log.debug({ peer: peerId, err }, 'could not request storage proofs from a node')
         })
       }
     }
@@ -321,7 +321,7 @@ export class CopiesCheck implements Part {
     const { payload } = await client.call(peerId, METHOD.prove, request, call)
     const extents = await failedExtents(store, audit, decodeProofs(payload, asked), options)
     if (extents.length > 0) {
-      this.#log.warn({ peer: peerId, extents }, 'a node could not prove that it has its files')
+      this.#log.warn({ peer: peerId, extents }, 'a node failed to prove that it stores its files')
       // The other node confirms these extents again once it has checked its disk.
       await metadata.execute({ type: 'unconfirmExtents', peerId, extents }, options)
     }

@@ -223,7 +223,7 @@ export class Scrubber implements Part {
    */
   async #findGarbage(digests: readonly Digest[]): Promise<void> {
     await this.#components.findGarbage?.(digests).catch((err) => {
-      this.#log.warn({ err }, 'could not look for garbage')
+      this.#log.warn({ err }, 'could not scan for garbage')
     })
   }
 

@@ -72,9 +72,13 @@ export class Drains {
       yield { peerId, leftBytes, isEmpty, folderVaults, wasDraining }
       if (isEmpty) return
       if (members.records.every((each) => peerIds.includes(each.peerId) || !canTake(each))) {
-        throw new DpsError('FAILED_PRECONDITION', `no other node can take the files of ${node}`, {
-          hint: `start another node, or keep the files here: dps-node node undrain ${node}`,
-        })
+        throw new DpsError(
+          'FAILED_PRECONDITION',
+          `no other node can store the files that are on ${node}`,
+          {
+            hint: `start another node, or keep the files here: dps-node node undrain ${node}`,
+          },
+        )
       }
       const nowMs = clock.monotonicMs()
       if (leftBytes < latest) movedMs = nowMs
@@ -153,7 +157,7 @@ function stuck(node: string, leftBytes: number): DpsError {
   const size = `${(leftBytes / 1e6).toFixed(1)} MB`
   return new DpsError(
     'RESOURCE_EXHAUSTED',
-    `${size} are still on ${node}: no other node has room for them, their erasure code needs more nodes, or nobody can send them`,
-    { hint: 'start the nodes that are away, or add a disk or a node; see: dps-node node ls' },
+    `${size} could not be moved off ${node}: the other nodes don't have enough free space, an erasure code needs more nodes, or no node is available to send the data`,
+    { hint: 'start the offline nodes, or add a disk or a node; see: dps-node node ls' },
   )
 }

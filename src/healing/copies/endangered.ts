@@ -198,23 +198,25 @@ export function whyUnreadable(
   const { state, away, awayNames } = found
   if (state === 'lost' && withBadDisk.length > 0) {
     const names = withBadDisk.join(', ')
-    const what = `the file can't be read: a disk of ${names} is damaged or away`
-    const hint = `repair the disk or bring it back; to see how, run on ${names}: dps-node status`
+    const what = `the file can't be read: a disk on ${names} is damaged or not mounted`
+    const hint = `repair or reconnect the disk; for instructions, run on ${names}: dps-node status`
     return { away, error: new DpsError('DATA_LOSS', what, { hint }) }
   }
   if (state === 'lost') {
-    const hint = 'put it again; list all lost files: dps-node repair ls'
-    const error = new DpsError('DATA_LOSS', 'the file is lost: no member has all of it', { hint })
+    const hint = 'upload it again if you have a copy; list all lost files: dps-node repair ls'
+    const error = new DpsError('DATA_LOSS', 'the file is lost: no machine has a complete copy', {
+      hint,
+    })
     return { away, error }
   }
   if (away.length === 0 && rebuild !== undefined) {
     const { cause, hint } = explainRebuild(rebuild)
-    const what = `the file is not restored yet: ${cause}`
+    const what = `the file has not been restored yet: ${cause}`
     return { away, error: new DpsError('UNAVAILABLE', what, { hint }) }
   }
   const isOne = away.length === 1
-  const what = `the file is on ${awayNames.join(', ')}, which ${isOne ? 'does' : 'do'} not answer`
-  const hint = `start ${isOne ? awayNames[0] : 'these nodes'}; see: dps-node node ls`
+  const what = `the file is on ${awayNames.join(', ')}, which ${isOne ? 'is' : 'are'} not responding`
+  const hint = `start ${isOne ? awayNames[0] : 'those machines'}; see: dps-node node ls`
   return { away, error: new DpsError('UNAVAILABLE', what, { hint }) }
 }
 

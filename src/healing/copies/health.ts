@@ -252,9 +252,9 @@ export function withColdFiles(onNodes: FilesHealth, cold: ColdHealth): FilesHeal
   const health: FilesHealth = cold.past > 0 ? { ...onNodes, isPastUnreadable: true } : onNodes
   if (cold.lost + cold.unavailable === 0) return health
   const facts = [
-    cold.lost > 0 && 'Some cold files are lost: no vault has them',
+    cold.lost > 0 && 'Some files in cold storage are lost: they are not in any backup',
     health.unreadable && health.summary,
-    cold.unavailable > 0 && 'Some cold files are unavailable from their vault',
+    cold.unavailable > 0 && "Some files in cold storage can't be retrieved right now",
   ]
   return {
     ...health,

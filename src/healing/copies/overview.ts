@@ -103,7 +103,7 @@ export class ExtentOverview extends WorkerPart implements Part {
           }
         }),
       ],
-      onError: (err) => log.debug({ err }, 'could not read the extents; trying again'),
+      onError: (err) => log.debug({ err }, 'could not read the extents; retrying'),
     })
   }
 

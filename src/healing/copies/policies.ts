@@ -155,18 +155,18 @@ export class Policies {
         needed === 1
           ? plural(shards, 'copy needs', 'copies need')
           : `${needed}+${shards - needed} needs`
-      const message = `${what} ${plural(shards, 'node')}, and ${disks.length} can take files now`
+      const message = `${what} ${plural(shards, 'node')}, but ${disks.length} can store files right now`
       throw new DpsError('FAILED_PRECONDITION', message, {
-        hint: 'start more nodes, or ask for fewer copies; see: dps-node node ls',
+        hint: 'start more nodes, or choose fewer copies; see: dps-node node ls',
       })
     }
     const zonesNow = new Set(disks.map(({ zone }) => zone)).size
     if (zonesNow >= zones) return
     throw new DpsError(
       'FAILED_PRECONDITION',
-      `the policy needs ${plural(zones, 'zone')}, and the nodes are in ${zonesNow}`,
+      `the policy needs ${plural(zones, 'zone')}, but the nodes are in ${zonesNow}`,
       {
-        hint: 'start nodes with another --zone; see: dps-node node ls',
+        hint: 'start nodes with a different --zone; see: dps-node node ls',
       },
     )
   }
@@ -226,8 +226,8 @@ export class Policies {
     if (additional <= (usable * shards) / needed) return
     throw new DpsError(
       'RESOURCE_EXHAUSTED',
-      `the nodes have no room for more copies of ${gigabytes(files)} GB`,
-      { hint: 'add a disk, or free space; see: dps-node node ls' },
+      `not enough free space on the nodes for more copies of ${gigabytes(files)} GB of files`,
+      { hint: 'add a disk, or free up space; see: dps-node node ls' },
     )
   }
 
@@ -252,18 +252,18 @@ export class Policies {
         if (pin.policy !== name) continue
         const cid = formatCid(cidOfBytes(pin.fileId))
         return new DpsError('FAILED_PRECONDITION', `the policy '${name}' is in use by ${cid}`, {
-          hint: `give it another one: dps-node pin add ${cid} --policy default`,
+          hint: `switch it to another policy: dps-node pin add ${cid} --policy default`,
         })
       }
-      const message = `${plural(files, 'file in the trash has', 'files in the trash have')} the policy '${name}'`
+      const message = `${plural(files, 'file in the trash uses', 'files in the trash use')} the policy '${name}'`
       return new DpsError('FAILED_PRECONDITION', message, {
-        hint: 'to delete them for good: dps-node trash empty',
+        hint: 'to delete them permanently: dps-node trash empty',
       })
     }
     const more = others === 0 ? '' : ` and ${others} more`
     const message = `the policy '${name}' is in use by ${paths.join(', ')}${more}`
     return new DpsError('FAILED_PRECONDITION', message, {
-      hint: `give it another one: dps-node policy apply ${shellWord(path)} default`,
+      hint: `switch it to another policy: dps-node policy apply ${shellWord(path)} default`,
     })
   }
 
@@ -321,7 +321,7 @@ export class Policies {
 }
 
 function tooLargeToKeep(roomBytes: number): DpsError {
-  const message = `these files can't all be on the nodes, which have room for at most ${humanBytes(roomBytes)}`
+  const message = `these files don't all fit on the nodes, which can hold at most ${humanBytes(roomBytes)}`
   return new DpsError('RESOURCE_EXHAUSTED', message, {
     hint: 'choose a smaller folder, or add a disk; see: dps-node node ls',
   })

@@ -341,7 +341,7 @@ function groupOf({
 function measure(metrics: Pick<Metrics, 'gauge'>, health: () => FilesHealth | undefined): void {
   metrics.gauge({
     name: 'dps_files_failures_tolerated',
-    help: "Number of nodes that may fail before something can't be read. -1: something can't be read now.",
+    help: 'Number of node failures that the files can tolerate, or -1 if some files are already unreadable.',
     collect: (failuresTolerated) => {
       const now = health()
       // The gauges are omitted until the health is known.
@@ -360,6 +360,6 @@ function measure(metrics: Pick<Metrics, 'gauge'>, health: () => FilesHealth | un
   })
   const left = metrics.gauge({
     name: 'dps_files_repair_left_bytes',
-    help: 'Bytes that must still be copied, as far as there is room.',
+    help: 'Bytes that still have to be copied, excluding copies for which there is not enough free space.',
   })
 }

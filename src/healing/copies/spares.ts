@@ -147,23 +147,28 @@ export class Spares extends WorkerPart implements Part {
       const isCurrent = hasQuorum() && answers && missingBytes === 0 && notedMs >= stateSinceMs
       const isBehind = answers && missingBytes > 0 && nowMs - notedMs > BEHIND_MS
       if (record.draining)
-        return { peerId, name, completeAtMs: 0, message: `${name} is drained, and keeps no copy` }
+        return {
+          peerId,
+          name,
+          completeAtMs: 0,
+          message: `${name} is drained and no longer keeps a spare copy`,
+        }
       if (notedMs > 0 && !isBehind && absence !== 'disk') {
         // Rounded down to the minute, so that dashboards don't receive an update every second.
         const completeAtMs = isCurrent ? Math.max(notedMs, nowMs - (nowMs % 60_000)) : notedMs
-        const message = `${name} has a complete copy as of ${timeText(completeAtMs, nowMs)}`
+        const message = `${name} keeps a spare copy, complete as of ${timeText(completeAtMs, nowMs)}`
         return { peerId, name, completeAtMs, message }
       }
       const spare = { peerId, name, completeAtMs: 0 }
-      if (absence === 'disk') return { ...spare, message: `A disk of ${name} does not answer` }
+      if (absence === 'disk') return { ...spare, message: `A disk on ${name} is not responding` }
       if (missingBytes === 0)
-        return { ...spare, missingFiles: 0, message: `${name} is missing no file` }
+        return { ...spare, missingFiles: 0, message: `${name} has a copy of every file` }
       const missingFiles = this.#counts.get(peerId)?.files
       const size = humanBytes(missingBytes)
       const what = missingFiles ? `${plural(missingFiles, 'file')} (${size})` : size
       const isFull = freeBytes < missingBytes && !isFetching(groups, peerId)
-      const why = !answers ? 'is off' : isFull ? 'is full' : 'is still copying'
-      const message = `${name} is missing ${what}, and ${why}`
+      const why = !answers ? 'is offline' : isFull ? 'is full' : 'is still copying'
+      const message = `${name} is missing ${what} and ${why}`
       return { ...spare, ...(missingFiles !== undefined && { missingFiles }), message }
     })
   }
@@ -211,7 +216,7 @@ export class Spares extends WorkerPart implements Part {
       const isUnique = name !== '' && members.filter((each) => each.name === name).length === 1
       return `: dps-node node set ${isUnique ? shellWord(name) : peerId} --full-time`
     })
-    return `if three machines are always on, the drive can continue when any one fails${commands.join('; then')}`
+    return `with three machines that are always on, the drive keeps running if any one of them fails${commands.join('; then')}`
   }
 
   #spareRecords(): NodeRecord[] {

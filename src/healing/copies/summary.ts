@@ -63,15 +63,15 @@ export interface Outlook {
  * for `copies`.
  */
 const WEAKNESSES = {
-  copies: 'some files have no copy to spare',
-  past: 'some removed or replaced files have no copy to spare',
-  policy: 'some files have a policy with one copy',
+  copies: 'Some files have no redundancy',
+  past: 'Some deleted files or earlier versions have no redundancy',
+  policy: 'Some files have no redundancy: their policy keeps only one copy',
 }
 
 const ADVICE = {
-  node: 'Some copies are missing: start the missing node again, or add a node',
-  disk: 'There is no room for more copies: add a disk',
-  spare: 'There is no room to replace a lost node: add a disk',
+  node: 'Some copies are missing: bring the offline machine back, or add another',
+  disk: 'There is not enough free space for more copies: add a disk',
+  spare: 'There is not enough free space to restore redundancy if a machine fails: add a disk',
 }
 
 /**
@@ -84,12 +84,14 @@ export function summaryOf(outlook: Outlook): string {
   if (disks === undefined) return summary
   const isWorking = failuresTolerated >= 0 && spareVoters >= 0
   if (isWorking && disks.isConverting)
-    return 'Files are moving between the disks. Until that is done, no disk may fail'
+    return "Files are moving between disks. Until that finishes, the drive can't tolerate the loss of a disk"
   const ofDisks = summary
-    .replace('start the missing node again, or add a node', 'reconnect the disk, or replace it')
-    .replace(/\bnode(s?)\b/g, 'disk$1')
+    .replace('bring the offline machine back, or add another', 'reconnect or replace the disk')
+    .replace('has a disk that is not', 'is not')
+    .replace('have a disk that is not', 'are not')
+    .replace(/\bmachine(s?)\b/g, 'disk$1')
   if (!isWorking || disks.machines < 2) return ofDisks
-  return `${ofDisks}. ${disks.survivesMachine ? 'No file is lost if a whole machine fails' : 'Some files depend on a single machine'}`
+  return `${ofDisks}. ${disks.survivesMachine ? 'No files are lost if a whole machine fails' : 'Some files depend on a single machine'}`
 }
 
 function summaryOfNodes(outlook: Outlook): string {
@@ -97,31 +99,34 @@ function summaryOfNodes(outlook: Outlook): string {
   const away = absences(absent)
   if (failuresTolerated >= 0) return [...away, ...toleranceOf(outlook)].join('. ')
   if (isLost && outlook.hasBadDisk)
-    return ["Some files can't be read: a disk is damaged or away", ...away].join('. ')
-  if (isLost) return ['Some files are lost: no member has them', ...away].join('. ')
+    return ["Some files can't be read: a disk is damaged or not mounted", ...away].join('. ')
+  if (isLost) return ['Some files are lost: no machine has a complete copy', ...away].join('. ')
   if (rebuild !== undefined)
-    return [`Some files are not restored yet: ${explainRebuild(rebuild).cause}`, ...away].join('. ')
-  return `Some files can't be read: ${away.join('. ') || 'the nodes that have them are away'}`
+    return [
+      `Some files have not been restored yet: ${explainRebuild(rebuild).cause}`,
+      ...away,
+    ].join('. ')
+  return `Some files can't be read: ${away.join('. ') || 'the machines that store them are offline'}`
 }
 
 /** Returns the reason why a rebuild has not finished, and a hint on what to do. */
 export function explainRebuild({ tooFull }: UnfinishedRebuild): { cause: string; hint: string } {
   if (tooFull.length > 0) {
     return {
-      cause: `the rebuild needs more room on ${tooFull.join(', ')}`,
-      hint: 'keep the files of the former cluster, and add a disk there: dps-node disk add DIR',
+      cause: `the rebuild needs more free space on ${tooFull.join(', ')}`,
+      hint: 'keep the files from the old cluster, and add a disk there: dps-node disk add DIR',
     }
   }
   return {
-    cause: 'the rebuild is still running, or waits for more nodes',
-    hint: 'let all nodes of the former cluster join; list the files that wait: dps-node repair ls',
+    cause: 'the rebuild is still running or is waiting for more machines',
+    hint: 'rejoin all machines from the old cluster; list the affected files: dps-node repair ls',
   }
 }
 
 function absences({ of, offline, troubled }: Outlook['absent']): string[] {
   const some = (count: number, one: string, several: string) =>
     count === 0 ? [] : [`${count} of ${nodes(of)} ${count === 1 ? one : several}`]
-  const trouble = 'a disk that does not answer'
+  const trouble = 'a disk that is not responding'
   return [
     ...some(offline, 'is offline', 'are offline'),
     ...some(troubled, `has ${trouble}`, `have ${trouble}`),
@@ -137,10 +142,16 @@ function toleranceOf(outlook: Outlook): string[] {
     members,
     lack,
   } = outlook
-  if (spareVoters < 0) return ['Files can only be read: too few nodes answer']
-  if (failuresTolerated === 0 && members === 1) return ['Only this node has its files']
-  if (failuresToleratedAfterRepair > failuresTolerated && secondsLeft !== undefined)
-    return [mayFail(outlook, ` (${failuresToleratedAfterRepair} again in ${roughly(secondsLeft)})`)]
+  if (spareVoters < 0) return ['The drive is read-only: too few machines are online']
+  if (failuresTolerated === 0 && members === 1)
+    return ['Your files are stored on this machine only']
+  if (failuresToleratedAfterRepair > failuresTolerated && secondsLeft !== undefined) {
+    const time = roughly(secondsLeft)
+    if (members === 2 && outlook.absent.offline + outlook.absent.troubled === 0)
+      return ['Copying is in progress', `Your files will be on both machines in ${time}`]
+    const then = `your files will then survive the loss of ${nodes(failuresToleratedAfterRepair)}`
+    return [mayFail(outlook, `. Copying will finish in ${time}, and ${then}`)]
+  }
   return [mayFail(outlook, ''), ...(lack === undefined ? [] : [adviceOf(lack, outlook)])]
 }
 
@@ -149,8 +160,8 @@ function adviceOf(lack: NonNullable<Outlook['lack']>, { absent }: Outlook): stri
     return 'Some copies are missing: check that disk'
   if (typeof lack === 'string') return ADVICE[lack]
   const { needed, nodes: wanted, has } = lack
-  const more = wanted === 3 && has === 2 ? 'a third node' : `${wanted} nodes, not ${has}`
-  return `${needed}+${wanted - needed} needs ${more}: add ${nodes(wanted - has)}, or choose another policy`
+  const more = wanted === 3 && has === 2 ? 'a third machine' : `${wanted} machines, not ${has}`
+  return `The ${needed}+${wanted - needed} policy needs ${more}: add ${nodes(wanted - has)}, or choose another policy`
 }
 
 /**
@@ -164,22 +175,24 @@ function mayFail(
 ): string {
   if (failuresTolerated === 0) {
     if (weakness === 'part-time') return 'The drive runs on one machine'
-    return `No node may fail${soon}${weakness ? `: ${WEAKNESSES[weakness]}` : ''}`
+    return `${weakness ? WEAKNESSES[weakness] : 'The drive has no redundancy'}${soon}`
   }
-  if (spareVoters === 0 && absent.offline > 0) return 'If another one fails, files can only be read'
-  if (spareVoters === 0 && absent.troubled > 0) return 'If another one fails, changes may stop'
-  const any = `Any ${nodes(failuresTolerated)} may fail${soon}`
-  if (spareVoters >= failuresTolerated) return any
-  if (spareVoters === 0) return `${any}, but then files can only be read`
-  return `Any ${nodes(spareVoters)} may fail. If ${failuresTolerated} fail, files can only be read`
+  if (spareVoters === 0 && absent.offline > 0)
+    return 'If another machine fails, the drive will become read-only'
+  if (spareVoters === 0 && absent.troubled > 0)
+    return 'If another machine fails, the drive may become read-only'
+  const any = `The drive can tolerate the loss of ${nodes(failuresTolerated)}`
+  if (spareVoters >= failuresTolerated) return `${any}${soon}`
+  if (spareVoters === 0) return `${any}, but it would become read-only${soon}`
+  return `The drive can tolerate the loss of ${nodes(spareVoters)}. If ${failuresTolerated} fail, it will become read-only`
 }
 
 function nodes(count: number): string {
-  return count === 1 ? '1 node' : `${count} nodes`
+  return count === 1 ? '1 machine' : `${count} machines`
 }
 
 function roughly(seconds: number): string {
-  if (seconds < 60) return 'less than a minute'
+  if (seconds < 60) return 'under a minute'
   const minutes = Math.round(seconds / 60)
   if (minutes < 120) return `about ${minutes} min`
   const hours = Math.round(minutes / 60)

@@ -144,12 +144,12 @@ function sentenceOf(outcome: Omit<FailureOutcome, 'summary'>): string {
   const canChange = votersLeft >= votersNeeded
   if (unreadableBytes > 0) {
     return canChange
-      ? "Some files couldn't be read until it is back"
-      : 'Files could only be read, and some not even that'
+      ? 'Some files would be unreadable until the failed hardware is back online'
+      : 'The drive would become read-only, and some files would be unreadable'
   }
-  if (!canChange) return 'Nothing is lost, but files could only be read'
-  if (failuresTolerated > 0) return 'Nothing is lost, and work goes on'
+  if (!canChange) return 'No files would be lost, but the drive would become read-only'
+  if (failuresTolerated > 0) return 'No files would be lost, and the drive would keep working'
   return failuresToleratedAfterRepair > failuresTolerated
-    ? 'Nothing is lost, but no other node may fail until the copies are made again'
-    : 'Nothing is lost, but no other node may fail after it'
+    ? 'No files would be lost, but the drive would have no redundancy until the copies are replaced'
+    : 'No files would be lost, but the drive would be left with no redundancy'
 }

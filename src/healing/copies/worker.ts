@@ -49,7 +49,8 @@ export function copiesWorker(components: CopiesWorkerComponents): PacedWorker {
     const repairs = nextPlacements(input)
     await place(repairs, 'placed extents on other nodes', signal)
     // Repairs take priority over rebalancing.
-    if (repairs.length === 0) await place(nextMoves(input), 'extents move to emptier nodes', signal)
+    if (repairs.length === 0)
+      await place(nextMoves(input), 'moving extents to emptier nodes', signal)
     return LOOK_MS
   }
 

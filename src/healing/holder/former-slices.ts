@@ -131,7 +131,8 @@ export class FormerSlices implements Part {
       ],
       retryMinMs: RETRY_MS_MIN,
       retryMaxMs: RETRY_MS_MAX,
-      onError: (err) => this.#log.debug({ err }, 'some erasure coded files are not restored yet'),
+      onError: (err) =>
+        this.#log.debug({ err }, 'some erasure-coded files have not been restored yet'),
     })
   }
 
@@ -173,8 +174,9 @@ export class FormerSlices implements Part {
     this.lacksRoom = this.isRestoring && work.isFull
     if (left === 0) return undefined
     const what = left === 1 ? 'the files of 1 slice' : `the files of ${left} slices`
-    if (this.lacksRoom) throw new DiskFullError(`this node has no room to restore ${what}`)
-    throw new DpsError('UNAVAILABLE', `${what} wait for other members`)
+    if (this.lacksRoom)
+      throw new DiskFullError(`not enough free space on this node to restore ${what}`)
+    throw new DpsError('UNAVAILABLE', `waiting for other members to restore ${what}`)
   }
 
   /**
@@ -305,7 +307,7 @@ export class FormerSlices implements Part {
     const sized = slices.map(({ cid, sizeBytes }) => ({ fileId: cid.bytes, sizeBytes }))
     const written = { holders, coding: { needed, slices: sized } }
     await metadata.execute({ type: 'claimSlices', fileId: cid.bytes, written }, { signal })
-    this.#log.info({ cid: formatCid(cid) }, 'claimed the slices of an erasure coded file')
+    this.#log.info({ cid: formatCid(cid) }, 'claimed the slices of an erasure-coded file')
     return true
   }
 
@@ -342,7 +344,7 @@ export class FormerSlices implements Part {
     await claimContents(metadata, this.#peerId, [cid.bytes], { signal })
     const { appliedIndex } = await metadata.read({ stale: true, signal })
     await placementSync.place([cid], lease, appliedIndex)
-    this.#log.info({ cid: formatCid(cid) }, 'restored an erasure coded file')
+    this.#log.info({ cid: formatCid(cid) }, 'restored an erasure-coded file')
   }
 }
 

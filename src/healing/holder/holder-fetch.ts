@@ -214,7 +214,7 @@ export class HolderFetch implements Part {
       ],
       retryMinMs: RETRY_MS_MIN,
       retryMaxMs: RETRY_MS_MAX,
-      onError: (err) => this.#log.warn({ err }, 'could not look for incomplete files'),
+      onError: (err) => this.#log.warn({ err }, 'could not scan for incomplete files'),
     })
   }
 
@@ -244,12 +244,12 @@ export class HolderFetch implements Part {
    */
   problems({ isAlone = false } = {}): { message: string; hint: string }[] {
     if (this.#lacksRoom && this.#failures.size > 0) {
-      const message = `this node has no room for its copies of some files (${this.#failures.size})`
-      return [{ message, hint: 'give the node more space; see what takes it: dps-node status' }]
+      const message = `this node does not have enough free space for its copies of ${this.#failures.size} ${this.#failures.size === 1 ? 'file' : 'files'}`
+      return [{ message, hint: 'give the node more space; see what is using it: dps-node status' }]
     }
     const hint = isAlone
       ? 'see what to do: dps-node repair ls'
-      : 'start the nodes that have them; see: dps-node cluster status'
+      : 'start the nodes that have the missing data; see: dps-node cluster status'
     const named = [...this.#failures.values()].slice(0, NAMED_MAX)
     const problems = named.flatMap(({ cid, missing, paths, isUnsearched }) => {
       // The failure is reported shortly, once its paths have been looked up.
@@ -327,7 +327,7 @@ export class HolderFetch implements Part {
     const lease = await references.openLease({ ttlMs: LEASE_TTL_MS, purpose: 'placement' })
     try {
       if (await rebuildSlice(this.#components, view, cid, { lease, signal })) return true
-      throw new DpsError('UNAVAILABLE', 'no other slice of the extent can be read now')
+      throw new DpsError('UNAVAILABLE', "none of the extent's other slices can be read right now")
     } finally {
       await lease.release()
     }
@@ -399,7 +399,7 @@ export class HolderFetch implements Part {
       const lost = lacking.map(({ cid }) => cid)
       // The withdrawal fails without a quorum, but the files can still be fetched.
       const withdrawn = this.#confirmations.withdraw(view, lost, { signal }).catch((err) => {
-        this.#log.debug({ err }, 'could not report that files are incomplete here')
+        this.#log.debug({ err }, 'could not report that files are incomplete on this node')
       })
       const members = await network.membersWith(lost, { signal })
       // Objects with the fewest copies are fetched first.
@@ -452,12 +452,18 @@ export class HolderFetch implements Part {
       const fetchedBytes = await this.#fetcher.complete(cid, session, { lease, signal })
       this.#components.onStored?.(fetchedBytes)
       this.#lacksRoom = false
-      this.#log.info({ cid: formatCid(cid), peers: session.peers() }, 'completed a file')
+      this.#log.info(
+        { cid: formatCid(cid), peers: session.peers() },
+        'fetched the missing parts of a file',
+      )
       return true
     } catch (error) {
       signal.throwIfAborted()
       this.#lacksRoom = error instanceof DiskFullError
-      this.#log.debug({ cid: formatCid(cid), err: toDpsError(error) }, 'could not complete a file')
+      this.#log.debug(
+        { cid: formatCid(cid), err: toDpsError(error) },
+        'could not fetch the missing parts of a file',
+      )
       return false
     } finally {
       session.close()
@@ -471,12 +477,12 @@ export class HolderFetch implements Part {
   async #rebuild(cid: CID, { view, lease, signal }: Page): Promise<boolean> {
     try {
       const isRebuilt = await rebuildSlice(this.#components, view, cid, { lease, signal })
-      if (isRebuilt) this.#log.info({ cid: formatCid(cid) }, 'calculated a lost slice')
+      if (isRebuilt) this.#log.info({ cid: formatCid(cid) }, 'reconstructed a lost slice')
       return isRebuilt
     } catch (error) {
       signal.throwIfAborted()
       const fields = { cid: formatCid(cid), err: toDpsError(error) }
-      this.#log.debug(fields, 'could not calculate a lost slice')
+      this.#log.debug(fields, 'could not reconstruct a lost slice')
       return false
     }
   }

@@ -174,7 +174,7 @@ export class KeptFolders implements Part {
     this.#worker = new PacedWorker(context, (signal) => this.#step(signal), {
       name: 'kept-folders',
       retryMinMs: RETRY_MS,
-      onError: (err) => this.#log.debug({ err }, 'could not look at the kept folders'),
+      onError: (err) => this.#log.debug({ err }, 'could not scan the kept folders'),
     })
   }
 

@@ -165,7 +165,7 @@ export class PlacedContents {
     const { references, log } = this.#components
     await references.unplace(cids, options)
     for (const cid of cids) {
-      log.debug({ cid: formatCid(cid) }, 'the cluster no longer places this content here')
+      log.debug({ cid: formatCid(cid) }, 'the cluster no longer places this object on this node')
     }
     await this.#forget(cids)
   }

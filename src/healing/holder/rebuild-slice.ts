@@ -43,7 +43,10 @@ export async function rebuildSlice(
     }
     const slice = await buildSlice(map, encoded, { ...name, slice: number }, put)
     if (slice.cid.equals(cid)) return true
-    throw new DpsError('DATA_LOSS', `${formatCid(cid)}: the other slices give another one`)
+    throw new DpsError(
+      'DATA_LOSS',
+      `${formatCid(cid)}: the slice reconstructed from the other slices has a different CID`,
+    )
   } finally {
     extent.close()
   }

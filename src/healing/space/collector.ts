@@ -292,7 +292,7 @@ export class Collector implements Part {
     if (references.keepsEverything) throw mustKeepAll()
     await references.releaseDispensable(RESUMABLE).catch(unlessDiskFull)
     const freed = await this.#collecting.run(() => this.#trim(signal, { isPressed: true }))
-    this.#log.debug({ ...freed }, 'made room for a write')
+    this.#log.debug({ ...freed }, 'freed space for a write')
     return Math.max(freed.bytes, freed.reclaimedBytes)
   }
 
@@ -507,7 +507,7 @@ export class Collector implements Part {
       freed.chunks += chunks
       freed.bytes += bytes
       await onFreed?.(candidates.map(({ kind, digest }) => cidOf(kind, digest))).catch((err) => {
-        this.#log.warn({ err }, 'could not stop announcing deleted contents')
+        this.#log.warn({ err }, 'could not stop announcing deleted files')
       })
     }
     try {
@@ -530,7 +530,7 @@ export class Collector implements Part {
     if (erases && hasSkippedDisk) {
       throw new DpsError(
         'UNAVAILABLE',
-        'a disk is full, fails or is being retired, so some garbage was not freed',
+        'some garbage could not be freed because a disk is full, failing or being retired',
         {
           hint: 'see: dps-node disk ls',
         },
@@ -599,9 +599,9 @@ export class Collector implements Part {
    * error to report.
    */
   async #halt(cause: AssertionError): Promise<DpsError> {
-    const message = `garbage collection has stopped to protect your files, so this node frees no space (${cause.message})`
+    const message = `garbage collection has stopped to protect your files, so this node is not freeing any space (${cause.message})`
     const hint =
-      'restart the node, which then checks again what it must keep. This is a bug, so please report it'
+      'restart the node so that it rechecks which data to keep. This is a bug; please report it'
     this.#halted = new DpsError('INTERNAL', message, { cause, hint })
     this.#log.error({ err: cause }, 'garbage collection has stopped')
     await this.#components.references.requestRecount().catch((err) => {
@@ -631,7 +631,10 @@ export class Collector implements Part {
 }
 
 function mustKeepAll(): DpsError {
-  return new DpsError('UNAVAILABLE', 'this node does not know yet what it must keep')
+  return new DpsError(
+    'UNAVAILABLE',
+    "can't free space yet: this node is still determining which data to keep",
+  )
 }
 
 function leasedSpaces({ leased }: UnreferencedSpace): LeasedSpace[] {

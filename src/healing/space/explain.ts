@@ -17,25 +17,25 @@ export function explainSpace(use: SpaceUse): { parts: string; hint: string | und
     {
       name: 'files',
       bytes: use.filesBytes,
-      hint: 'remove files and empty the trash; find large ones: dps-node du',
+      hint: 'delete files and empty the trash; find large files: dps-node du',
     },
     {
       name: 'versions and trash',
       bytes: use.versionsBytes,
-      hint: 'delete all earlier versions and the trash for good: dps-node trash empty --all',
+      hint: 'permanently delete all earlier versions and empty the trash: dps-node trash empty --all',
     },
     {
       name: 'history',
       bytes: use.historyBytes,
-      hint: 'keep the history for a shorter time; see: dps-node history retention show',
+      hint: 'shorten the history retention; see: dps-node history retention show',
     },
     {
       name: 'unfinished uploads',
       bytes: use.uploadsBytes,
       hint: 'wait until the uploads expire; list them: dps-node gc --dry-run',
     },
-    { name: 'cache', bytes: use.cacheBytes, hint: 'free the cache: dps-node gc' },
-    { name: 'garbage', bytes: use.garbageBytes, hint: 'free the garbage: dps-node gc' },
+    { name: 'cache', bytes: use.cacheBytes, hint: 'clear the cache: dps-node gc' },
+    { name: 'garbage', bytes: use.garbageBytes, hint: 'run garbage collection: dps-node gc' },
     { name: 'metadata', bytes: use.metadataBytes },
   ].sort((a, b) => b.bytes - a.bytes)
   const totalBytes = all.reduce((sum, { bytes }) => sum + bytes, 0)

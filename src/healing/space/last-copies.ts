@@ -102,7 +102,7 @@ export class LastCopies extends WorkerPart implements Part {
       follow: () => [components.metadata.onApplied(() => this.worker.noteChange())],
       slowsWhenIdle: true,
       retryMinMs: LOOK_MS,
-      onError: (err) => this.#log.debug({ err }, 'could not look for last copies; trying again'),
+      onError: (err) => this.#log.debug({ err }, 'could not scan for last copies; retrying'),
     })
   }
 
@@ -222,11 +222,11 @@ export class LastCopies extends WorkerPart implements Part {
       // chunks since.
       for (const fileId of complete) {
         if (await isComplete(fileId, options)) continue
-        throw new DpsError('ABORTED', 'chunks of a last copy were freed meanwhile')
+        throw new DpsError('ABORTED', 'chunks of a last copy were freed before it could be rescued')
       }
       await this.#claim(complete, options)
     }, options)
-    this.#log.info({ files: complete.length }, 'this node had the last copies of files')
+    this.#log.info({ files: complete.length }, 'rescued files whose last copy was on this node')
   }
 
   async #claim(fileIds: readonly FileId[], options: AbortOptions): Promise<void> {

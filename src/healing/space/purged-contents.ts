@@ -90,7 +90,7 @@ export class PurgedContents extends WorkerPart implements Part {
       retryMaxMs: FAILED_RETRY_MS_MAX,
       onError: (err) => {
         if (this.#isBehind) this.#failure = toDpsError(err)
-        components.log.warn({ err }, 'could not delete purged contents yet')
+        components.log.warn({ err }, 'could not erase purged files yet')
       },
     })
   }
@@ -99,7 +99,7 @@ export class PurgedContents extends WorkerPart implements Part {
   problems(): { message: string; hint: string }[] {
     if (this.#failure === undefined) return []
     const { message, hint = '' } = this.#failure
-    return [{ message: `purged bytes may still be on this node: ${message}`, hint }]
+    return [{ message: `data from purged files may still be on this node: ${message}`, hint }]
   }
 
   /**
@@ -154,7 +154,7 @@ export class PurgedContents extends WorkerPart implements Part {
     this.#failure = undefined
     const left = await this.#stored((await this.#purges(options)).gone, options)
     if (left === 0) return undefined
-    log.warn({ left }, 'purged contents are still pinned, published or in use on this node')
+    log.warn({ left }, 'purged files are still pinned, published or in use on this node')
     return RETRY_MS
   }
 

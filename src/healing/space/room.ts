@@ -280,7 +280,7 @@ export class WaitingPuts implements Part, RoomQueue {
     const begun = { number: ++this.#collections, changes: changes() }
     const begunMs = this.#now
     const gainedBytes = await collect().catch((err) => {
-      if (!this.#last.hasFailed) log.warn({ err }, 'could not make room for a write')
+      if (!this.#last.hasFailed) log.warn({ err }, 'could not free up space for a write')
       return undefined
     })
     const hasFailed = gainedBytes === undefined
@@ -320,7 +320,7 @@ function bytesOf(chunks: readonly NewChunk[]): number {
 }
 
 function makingRoom(): DpsError {
-  const message = 'the disk is full, and the node is making room'
+  const message = 'the disk is full, and the node is freeing up space'
   return new DpsError('RESOURCE_EXHAUSTED', message, { reason: 'MAKING_ROOM' })
 }
 
@@ -328,7 +328,7 @@ function overflowAway({ name, failure }: OverflowOutlook, cause: DiskFullError):
   const why = failure === undefined ? '' : `: ${failure}`
   return new DpsError(
     'UNAVAILABLE',
-    `the disk is full, and moving files to the vault '${name}' makes no room now${why}`,
+    `the disk is full, and moving files to the vault '${name}' is not freeing any space${why}`,
     { cause, reason: 'OVERFLOW_AWAY', hint: 'try again later; see: dps-node vault status' },
   )
 }

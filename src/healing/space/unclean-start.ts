@@ -71,8 +71,10 @@ export class UncleanStart implements Part {
       const nodes = left === 1 ? '1 other node has' : `${left} other nodes have`
       throw new DpsError(
         'UNAVAILABLE',
-        `nothing is freed yet: this node was not stopped cleanly, and ${nodes} not confirmed their files since`,
-        { hint: 'start them, or remove those that are gone for good; see: dps-node node ls' },
+        `can't free space yet: this node did not shut down cleanly, and ${nodes} not confirmed having all files since then`,
+        {
+          hint: 'start the other nodes, or remove any that are permanently gone; see: dps-node node ls',
+        },
       )
     }
     await table.put(KEY, NO)

@@ -194,16 +194,25 @@ export class AlertChannels implements Part {
       return
     }
     if (this.#ofSettings[kind] === '') throw notSet(kind)
-    throw new DpsError('FAILED_PRECONDITION', `alerts.${kind} is a setting of this node`, {
-      hint: 'remove it from the settings, then restart the node',
-    })
+    throw new DpsError(
+      'FAILED_PRECONDITION',
+      `alerts.${kind} is configured in this node's settings`,
+      {
+        hint: 'remove it from the settings, then restart the node',
+      },
+    )
   }
 
   #problemsOf(kind: ChannelKind): SendProblem[] {
     const error = this.#unreadable.get(kind)
     if (error === undefined) return this.#open.get(kind)?.sender.problems() ?? []
-    const message = `this node can't read where alerts go by ${kind}: ${error.message}`
-    return [{ message, hint: 'start the other nodes, or set it again: dps-node alerts --help' }]
+    const message = `this node can't read the ${kind} alert settings: ${error.message}`
+    return [
+      {
+        message,
+        hint: 'start the other nodes, or set up the alerts again: dps-node alerts --help',
+      },
+    ]
   }
 
   /**
@@ -252,7 +261,7 @@ function signalOf({ signal }: AbortOptions): AbortSignal {
 }
 
 function notSet(kind: ChannelKind): DpsError {
-  return new DpsError('NOT_FOUND', `no alerts are sent by ${kind}`, {
-    hint: `set that up: dps-node alerts ${kind} --help`,
+  return new DpsError('NOT_FOUND', `${kind} alerts are not set up`, {
+    hint: `to set them up, see: dps-node alerts ${kind} --help`,
   })
 }

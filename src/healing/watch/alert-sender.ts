@@ -66,7 +66,7 @@ const RETRY_MS_MAX = 10 * 60_000
 const TEST: Alert = {
   id: 'test',
   level: 'warning',
-  message: 'This is a test: alerts of your drive arrive here',
+  message: 'This is a test. Alerts about your drive will be sent here',
   hint: '',
   node: '',
 }
@@ -112,7 +112,7 @@ export class AlertSender extends WorkerPart implements Part {
       retryMaxMs: RETRY_MS_MAX,
       onError: (err, { retryMs }) => {
         this.#problem = this.#problemOf(err)
-        log.warn({ err, retry_ms: retryMs }, `alerts don't reach ${title}`)
+        log.warn({ err, retry_ms: retryMs }, `can't send alerts to ${title}`)
       },
     })
   }
@@ -139,8 +139,8 @@ export class AlertSender extends WorkerPart implements Part {
 
   #problemOf(error: unknown): SendProblem {
     const { setting, title = setting } = this.#components.receiver
-    const { message, hint = 'try it with: dps-node alerts test' } = toDpsError(error)
-    return { message: `alerts don't reach ${title}: ${message}`, hint }
+    const { message, hint = 'send a test alert with: dps-node alerts test' } = toDpsError(error)
+    return { message: `can't send alerts to ${title}: ${message}`, hint }
   }
 
   /**

@@ -67,29 +67,35 @@ export function alertsOf(input: AlertsInput): Alert[] {
     const name = nodes.find((node) => node.peerId === peerId)?.name || peerId
     add('critical', `replica/${peerId}`, `On ${name}, ${message}`, hint, peerId)
   } else if (isLeaderless && !isAlone) {
-    const headline = 'Files can only be read: too few nodes answer'
+    const headline = 'The drive is read-only: too few machines are online'
     const { message, hint } = explainNoQuorum(headline, input.quorumLoss)
     add('critical', 'no-leader', message, hint)
   }
   if (files?.unreadable === 'unrestored') {
     add('critical', 'unreadable', files.summary, files.rebuildHint ?? '')
   } else if (files?.unreadable === 'vault') {
-    const hint = 'see why: dps-node vault status; list the files: dps-node repair ls'
+    const hint = 'see why: dps-node vault status; list the affected files: dps-node repair ls'
     add('critical', 'unreadable', files.summary, hint)
   } else if (files !== undefined && files.failuresTolerated < 0) {
     const hasBadDisk = nodes.some(({ disks }) => disks.some(needsRepair))
     const isLost = files.unreadable === 'lost' && !hasBadDisk
     const message = isLost ? 'Some files are lost' : "Some files can't be read"
-    const repair = hasBadDisk ? 'repair the disks that are damaged, and ' : ''
-    const first = isLost ? '' : `${repair}bring back the nodes or disks that are away; `
-    add('critical', 'unreadable', message, `${first}list the files: dps-node repair ls`)
+    const repair = hasBadDisk ? 'repair the damaged disks, and ' : ''
+    const first = isLost ? '' : `${repair}reconnect any machines or disks that are offline; `
+    add('critical', 'unreadable', message, `${first}list the affected files: dps-node repair ls`)
   } else if (files?.failuresTolerated === 0 && members - spares > 1 && !isLeaderless) {
     const hint = hasDisks ? 'see why: dps-node status' : toleranceHint(files, nodes)
-    add('critical', 'no-failure-tolerated', `No ${hasDisks ? 'disk' : 'node'} may fail now`, hint)
+    add(
+      'critical',
+      'no-failure-tolerated',
+      `No redundancy: the drive can't tolerate the loss of a ${hasDisks ? 'disk' : 'machine'}`,
+      hint,
+    )
   }
   if (files?.isPastUnreadable) {
-    const hint = 'they can be restored if their nodes return; see them: dps-node trash ls'
-    add('warning', 'past', "Some removed or replaced files can't be read", hint)
+    const hint =
+      'they can be restored if the machines that store them come back online; list them: dps-node trash ls'
+    add('warning', 'past', "Some deleted files or earlier versions can't be read", hint)
   }
   if (timeDoubt !== undefined) {
     const { peerId, message, hint } = timeDoubt
@@ -100,7 +106,7 @@ export function alertsOf(input: AlertsInput): Alert[] {
     add(
       'critical',
       'history',
-      `${what} of the history can't be verified`,
+      `${what} of the version history can't be verified`,
       'see what is wrong: dps-node history verify',
     )
   }
@@ -116,7 +122,7 @@ export function alertsOf(input: AlertsInput): Alert[] {
     if (node.isSilent && node.kind !== 'part-time')
       warn(
         'away',
-        `${name} does not answer`,
+        `${name} is offline or unreachable`,
         // Removal is not suggested without a leader, because it would fail, or while files are
         // unreadable, because this node may have their last copies.
         isLeaderless || files?.unreadable !== undefined || node.state === 'suspect'
@@ -125,35 +131,35 @@ export function alertsOf(input: AlertsInput): Alert[] {
       )
     const offMs = node.isSilent && node.kind === 'part-time' ? nowMs - node.stateSinceMs : 0
     if (offMs >= SPARE_OFF_MS) {
-      const message = `${name} has been off for ${Math.floor(offMs / DAY_MS)} days, so its spare copy has none of the changes since then`
+      const message = `${name} has been offline for ${Math.floor(offMs / DAY_MS)} days, so its spare copy is missing all changes since then`
       warn('spare', message, `start it, or remove it: dps-node node remove ${operand}`)
     }
     if (node.hasDiskTrouble && !node.disks.some(needsRepair)) {
       const hint = `run on ${name}: dps-node status`
-      add('critical', id('disks'), `A disk of ${name} does not answer`, hint, node.peerId)
+      add('critical', id('disks'), `A disk on ${name} is not responding`, hint, node.peerId)
     }
     if (node.clockAheadMs !== 0) {
       const minutes = Math.round(Math.abs(node.clockAheadMs) / 60_000)
       const where = node.clockAheadMs > 0 ? 'fast' : 'slow'
-      warn('clock', `The clock of ${name} is ${minutes} min ${where}`, 'timedatectl set-ntp true')
+      warn('clock', `The clock on ${name} is ${minutes} min ${where}`, 'timedatectl set-ntp true')
     }
     // Cache counts as free space, because the node evicts it on demand. It makes up about the same
     // fraction of every disk.
     const usedBytes = node.disks.reduce((sum, disk) => sum + disk.usedBytes, 0)
     const cacheShare = Math.min(1, (node.space?.cacheBytes ?? 0) / Math.max(1, usedBytes))
     node.disks.forEach((disk, at) => {
-      const title = node.disks.length > 1 ? `Disk ${at + 1} of ${name}` : `The disk of ${name}`
+      const title = node.disks.length > 1 ? `Disk ${at + 1} on ${name}` : `The disk on ${name}`
       const { state, capacityBytes } = disk
       const leftBytes = disk.leftBytes + cacheShare * disk.usedBytes
       if (needsRepair(disk)) {
-        const problem = state === 'failing' ? 'is damaged or does not work' : 'is not there'
-        const hint = `it is ${disk.path}; run on ${name}: dps-node status`
+        const problem = state === 'failing' ? 'is damaged or not working' : 'is not mounted'
+        const hint = `the disk's path is ${disk.path}; for details, run on ${name}: dps-node status`
         add('critical', id(`disk/${disk.id}`), `${title} ${problem}`, hint, node.peerId)
       }
       // A disk with a corrupt volume still accepts new chunks, so it can also be nearly full.
       const isFull = capacityBytes > 0 && leftBytes < (1 - NEARLY_FULL) * capacityBytes
       if (isFull && !overflow?.relieved.has(node.peerId)) {
-        const why = overflow ? `, and no files move to the vault ${overflow.name}` : ''
+        const why = overflow ? `, and files are not moving to cold storage in ${overflow.name}` : ''
         warn(`full/${disk.id}`, `${title} is nearly full${why}`, fullHint(node.space))
       }
     })
@@ -162,8 +168,13 @@ export function alertsOf(input: AlertsInput): Alert[] {
   const older = nodes.filter(({ version }) => isOlderVersion(version, newest))
   if (older.length > 0) {
     const names = older.map(({ name, peerId, version }) => `${name || peerId} (${version})`)
-    const message = `An older dps-node than ${newest} runs on ${names.sort().join(', ')}`
-    add('warning', 'outdated', message, 'update one after the other; see docs/how-to/update.md')
+    const message = `A version of dps-node older than ${newest} is running on ${names.sort().join(', ')}`
+    add(
+      'warning',
+      'outdated',
+      message,
+      'update the machines one at a time; see docs/how-to/update.md',
+    )
   }
   alerts.push(...(input.ofVaults ?? []), ...(input.ofDevices ?? []))
   return alerts.sort((a, b) => Number(b.level === 'critical') - Number(a.level === 'critical'))
@@ -173,14 +184,14 @@ function fullHint(space: WatchedNode['space']): string {
   const addDisk = 'add a disk: dps-node disk add DIR'
   return space === undefined
     ? addDisk
-    : `it holds ${explainSpace(space).parts}; free some of it, or ${addDisk}`
+    : `it holds ${explainSpace(space).parts}; free up some space, or ${addDisk}`
 }
 
 function toleranceHint({ underReplicated }: FilesHealth, nodes: AlertsInput['nodes']): string {
   const storing = nodes.filter(({ kind }) => kind === 'full-time')
   if (storing.some(({ state }) => state === 'offline' || state === 'suspect'))
-    return 'start the nodes that are away, or add one'
+    return 'start the machines that are offline, or add another'
   if (underReplicated > 0) return 'see what is missing: dps-node repair status'
-  if (storing.length < 2) return 'add a second full-time node: dps-node cluster invite'
-  return 'some files have a policy with one copy; see: dps-node policy ls'
+  if (storing.length < 2) return 'add a second machine that is always on: dps-node cluster invite'
+  return 'some files use a policy that keeps only one copy; see: dps-node policy ls'
 }

@@ -163,7 +163,7 @@ export class ClusterWatch {
         // vaults.
         ...(!health.unreadable &&
           vaults.some(({ coldBytes }) => coldBytes > 0) && {
-            summary: `${health.summary}. Cold files depend on their vault`,
+            summary: `${health.summary}. Files in cold storage depend on the backup that holds them`,
           }),
         ...(cluster.isSuperseded && { summary: 'Another machine has taken over the drive' }),
         sizeBytes: index.groups().reduce((total, { sizeBytes }) => total + sizeBytes, 0),

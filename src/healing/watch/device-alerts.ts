@@ -22,7 +22,7 @@ const seeWhy = ({ name }: WatchedDevice) => `to see why, run on ${name}: dps-nod
 const TROUBLES: Record<string, DeviceTrouble> = {
   asking: {
     has: ({ pairs }) => pairs.some(({ state }) => state === 'asking'),
-    message: (who) => `Sync on ${who} waits for an answer`,
+    message: (who) => `Sync on ${who} is waiting for your decision`,
     hint: ({ name }) => `open Devices in the web app, or run on ${name}: dps-node sync status`,
   },
   stopped: {
@@ -37,13 +37,13 @@ const TROUBLES: Record<string, DeviceTrouble> = {
   },
   conflicts: {
     has: ({ pairs }) => pairs.some(({ conflicts }) => conflicts > 0),
-    message: (who) => `Sync on ${who} has conflict copies`,
+    message: (who) => `There are sync conflicts on ${who}`,
     hint: ({ name }) => `open Conflicts in the web app, or run on ${name}: dps-node sync conflicts`,
   },
   silent: {
     has: ({ silentMs }) => silentMs >= SILENT_MS,
-    message: (who) => `Nothing was heard from ${who} for a week`,
-    hint: ({ id }) => `start its sync or its app, or remove it: dps-node device rm ${id}`,
+    message: (who) => `No contact with ${who} for a week`,
+    hint: ({ id }) => `start sync or the app on the device, or remove it: dps-node device rm ${id}`,
   },
 }
 
@@ -56,7 +56,7 @@ const TROUBLES: Record<string, DeviceTrouble> = {
 export function deviceAlerts(devices: readonly WatchedDevice[], newestVersion = ''): Alert[] {
   const outdated: DeviceTrouble = {
     has: ({ version }) => isOlderVersion(version, newestVersion),
-    message: (who) => `An older dps-node runs on ${who}`,
+    message: (who) => `An older version of dps-node is running on ${who}`,
     hint: () => 'update it; see docs/how-to/update.md',
   }
   return Object.entries({ ...TROUBLES, outdated }).flatMap(([reason, { has, message, hint }]) => {
@@ -70,7 +70,7 @@ export function deviceAlerts(devices: readonly WatchedDevice[], newestVersion = 
       return {
         id: `${ID_PREFIX}${reason}/${firstId}`,
         level: 'warning',
-        message: message(`${name}${user && ` of ${user}`}${more}`),
+        message: message(`${name}${user && ` (${user})`}${more}`),
         hint: hint(device!),
         node: '',
       }
@@ -90,7 +90,7 @@ export function measureDevices(
 ): void {
   metrics.gauge({
     name: 'dps_devices_needing_attention',
-    help: 'Number of devices, and of nodes with pairs, that need a person for this reason.',
+    help: 'Number of devices and syncing nodes that need attention, by reason.',
     labelNames: ['reason'],
     collect: (gauge) => {
       const all = devices()

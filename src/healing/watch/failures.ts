@@ -64,7 +64,7 @@ export class Failures {
     const { cluster, overview, records, members: current } = this.#components
     const { index, rate } = overview
     if (index === undefined)
-      throw new DpsError('UNAVAILABLE', 'the node is still reading the state of the cluster')
+      throw new DpsError('UNAVAILABLE', 'the node is still loading the cluster state')
     const members = current()
     const failed = new Set(nodes.flatMap((node) => records.withDisks(records.resolve(node).peerId)))
     const inZone = [...members.values()].filter((member) => zone !== '' && member.zone === zone)
@@ -78,7 +78,10 @@ export class Failures {
     // A node can't work without its only disk.
     if (lost?.isOnly) failed.add(lost.peerId)
     if (failed.size === 0 && lost === undefined)
-      throw new DpsError('INVALID_ARGUMENT', 'nothing was named that fails')
+      throw new DpsError(
+        'INVALID_ARGUMENT',
+        'specify a node, zone or disk whose failure to simulate',
+      )
     return whatIf({
       groups: index.groups(),
       members,
@@ -129,9 +132,13 @@ export class Failures {
       disk: '',
     })
     if (votersLeft < votersNeeded || failuresTolerated < 1) {
-      throw new DpsError('FAILED_PRECONDITION', `a drill is too dangerous now: ${summary}`, {
-        hint: `see what would happen: dps-node node what-if ${node}`,
-      })
+      throw new DpsError(
+        'FAILED_PRECONDITION',
+        `a drill would be too risky right now: ${summary}`,
+        {
+          hint: `see what would happen: dps-node node what-if ${node}`,
+        },
+      )
     }
     const forMs = durationMs || DRILL_MS
     await drills.run(peerId, forMs, options)
@@ -148,7 +155,7 @@ export class Failures {
     )
     if (found.length === 1) return found[0]!
     const what = found.length === 0 ? 'no disk has' : 'several disks have'
-    throw new DpsError('NOT_FOUND', `${what} an id that begins with ${JSON.stringify(given)}`, {
+    throw new DpsError('NOT_FOUND', `${what} an id that starts with ${JSON.stringify(given)}`, {
       hint: 'list the disks of a node: dps-node disk ls',
     })
   }

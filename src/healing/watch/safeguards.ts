@@ -83,9 +83,10 @@ export function safeguardsOf(input: SafeguardsInput): Safeguard[] {
 
 function disks({ survivesMachine, failuresTolerated = 0 }: SafeguardsInput): Finding {
   if (survivesMachine === undefined)
-    return ['missing', 'The drive stops if a disk of its machine fails.']
-  if (failuresTolerated < 1) return ['weak', 'Some files are not on two working disks now.']
-  return ['done', 'No file is lost if one disk fails.']
+    return ['missing', 'The drive will stop working if a disk in this machine fails.']
+  if (failuresTolerated < 1)
+    return ['weak', 'Some files are not currently stored on two working disks.']
+  return ['done', 'Your files can survive the loss of one disk.']
 }
 
 function machines(input: SafeguardsInput): Finding {
@@ -97,16 +98,20 @@ function machines(input: SafeguardsInput): Finding {
       const isRecent = newest.completeAtMs > 0 && nowMs - newest.completeAtMs < SPARE_OFF_MS
       return [isRecent ? 'done' : 'weak', `${newest.message}.`]
     }
-    const witness = has('witness') > 0 ? ' A witness keeps no copies.' : ''
-    return ['missing', `Only one machine has your files.${witness}`]
+    const witness = has('witness') > 0 ? ' A witness does not store any files.' : ''
+    return ['missing', `Your files are stored on one machine only.${witness}`]
   }
-  if (failuresTolerated === undefined) return ['weak', 'The copies are not counted yet.']
+  if (failuresTolerated === undefined)
+    return ['weak', 'Still checking how many copies your files have.']
   if (failuresTolerated < 1 || survivesMachine === false)
-    return ['weak', 'Some files don’t have a copy on a second machine that answers.']
+    return ['weak', 'Some files don’t have a copy on a second machine that is online.']
   const only = backups.find(({ isOnlyMachine }) => isOnlyMachine)
   if (only !== undefined)
-    return ['weak', `Cold files are only in the vault ${only.name}, a folder of one machine.`]
-  return ['done', 'No file is lost if one machine fails.']
+    return [
+      'weak',
+      `Files in cold storage exist only in ${only.name}, which is a folder on a single machine.`,
+    ]
+  return ['done', 'Your files can survive the loss of one machine.']
 }
 
 function backup({ backups, sealsByItself }: SafeguardsInput): Finding {
@@ -115,18 +120,26 @@ function backup({ backups, sealsByItself }: SafeguardsInput): Finding {
   if (best === undefined) {
     const doubted = backups.find(({ isOverflow }) => !isOverflow)
     if (doubted !== undefined) return ['weak', doubted.doubt]
-    return ['missing', backups[0]?.doubt ?? 'After a fire or a theft, your files would be gone.']
+    return [
+      'missing',
+      backups[0]?.doubt ?? 'There is no backup, so a fire or theft could destroy your files.',
+    ]
   }
   const except = best.excludedPaths?.length ? ` except for ${best.excludedPaths.join(', ')}` : ''
-  const has = `The vault ${best.name} has a complete copy${except}`
+  const has = `The backup ${best.name} has a complete copy${except}`
   if (!sealsByItself)
-    return ['weak', `${has}, but gets no new ones by itself: history.interval is never.`]
-  const where = best.isFolder ? ' It is a folder, so a fire or a theft may take it too.' : ''
+    return [
+      'weak',
+      `${has}, but it is not updated automatically because history.interval is set to never.`,
+    ]
+  const where = best.isFolder
+    ? ' It is a local folder, so a fire or theft could destroy it too.'
+    : ''
   return ['done', `${has}.${where}`]
 }
 
 function alerts({ channels, nodes }: SafeguardsInput): Finding {
-  if (channels.length === 0) return ['missing', 'If something fails, no message tells you.']
+  if (channels.length === 0) return ['missing', 'You won’t be notified if something fails.']
   const working = channels.filter(({ problem }) => problem === '')
   if (working.length === 0) return ['weak', `${channels[0]!.problem.replace(/^./, upper)}.`]
   const goTo = (some: readonly AlertChannel[]) =>
@@ -135,13 +148,13 @@ function alerts({ channels, nodes }: SafeguardsInput): Finding {
   if (nodes.filter(({ kind }) => kind !== 'part-time').length < 2)
     return [
       'done',
-      `${goTo(working)} Only a second machine can tell you that this one has stopped.`,
+      `${goTo(working)} Without a second machine, you won’t be alerted if this one goes down.`,
     ]
   const shared = working.filter(({ isShared }) => isShared)
   if (shared.length > 0) return ['done', goTo(shared)]
   return [
     'weak',
-    `${goTo(working)} That is a setting of this node: if it stops, the others may tell nobody.`,
+    `${goTo(working)} This is configured only on this machine, so you may not be alerted if it goes down.`,
   ]
 }
 

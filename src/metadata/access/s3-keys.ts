@@ -81,7 +81,7 @@ export class S3Keys extends WorkerPart {
     super()
     if ((id === '') !== (secret === '')) {
       throw new DpsError('INVALID_ARGUMENT', 'only one of s3.access_key and s3.secret_key is set', {
-        hint: 'set both or none; in the environment they are DPS_S3_ACCESS_KEY and DPS_S3_SECRET_KEY',
+        hint: 'set both or neither; the environment variables are DPS_S3_ACCESS_KEY and DPS_S3_SECRET_KEY',
       })
     }
     if (id !== '') this.#configured = { id, secret, path: '/', readOnly: false, createdAtMs: 0 }
@@ -95,7 +95,7 @@ export class S3Keys extends WorkerPart {
       ],
       retryMinMs: RETRY_MS,
       onError: (err) =>
-        components.log.debug({ component: 's3', err }, 'access keys are not readable yet'),
+        components.log.debug({ component: 's3', err }, 'cannot decrypt the access keys yet'),
     })
   }
 
@@ -126,7 +126,7 @@ export class S3Keys extends WorkerPart {
    */
   async remove(id: string, options: AbortOptions = {}): Promise<void> {
     if (id === this.#configured?.id) {
-      throw new DpsError('FAILED_PRECONDITION', `the key ${id} is in the settings of this node`, {
+      throw new DpsError('FAILED_PRECONDITION', `the key ${id} is set in this node's settings`, {
         hint: 'remove s3.access_key and s3.secret_key from the settings or the environment, and restart the node',
       })
     }

@@ -38,7 +38,7 @@ export const GUARDED_ENTRIES_MAX = 50_000
 export const GUARDED_MS = 90 * DAY_MS
 const TEXT_CHARACTERS_MAX = 300
 
-export const AUDIT_RECORDS = recordCodec('an entry of the audit log', wire.AuditRecord)
+export const AUDIT_RECORDS = recordCodec('an audit log entry', wire.AuditRecord)
 const AUDIT_COUNTS = recordCodec('the length of an audit log', wire.Counter)
 
 /**
@@ -65,9 +65,9 @@ export function recordDeed(context: ApplyContext, deed: Deed & { action: string 
   }
   const oldest = isRoutine ? undefined : recordAt(view, keyAt(count))
   if (oldest !== undefined && timeMs - oldest.timeMs < GUARDED_MS) {
-    const what = `${size} changes of rights and members within ${GUARDED_MS / DAY_MS} days`
-    throw new DpsError('RESOURCE_EXHAUSTED', `the audit log has no room for more than ${what}`, {
-      hint: 'another admin can make this change, or you through another node',
+    const what = `${size} permission and membership changes within ${GUARDED_MS / DAY_MS} days`
+    throw new DpsError('RESOURCE_EXHAUSTED', `the audit log is full (its limit is ${what})`, {
+      hint: 'make this change through another node, or ask another admin to make it',
     })
   }
   const record = {

@@ -48,7 +48,7 @@ export class ClientSession {
   take(): number | Promise<number> {
     if (this.#waiting.length === 0 && this.#hasRoom()) return this.#take()
     if (this.#waiting.length >= WAITING_MAX) {
-      throw new DpsError('RESOURCE_EXHAUSTED', 'too many proposals wait for their answers', {
+      throw new DpsError('RESOURCE_EXHAUSTED', 'too many changes are waiting to be committed', {
         hint: 'retry with back-off',
       })
     }

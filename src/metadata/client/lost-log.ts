@@ -22,7 +22,7 @@ export function lostLogError(status: RunnerStatus, hasOthers?: boolean): DpsErro
   if (!status.healing || (hasOthers ?? mayHaveOthers(status))) return undefined
   return new DpsError(
     'UNAVAILABLE',
-    'the log of recent changes is corrupt, so the last changes before this node stopped may be lost. The drive is read-only until you accept that',
-    { hint: 'continue with everything that is intact: dps-node cluster recover --force' },
+    'the log of recent changes is damaged, so the last changes made before this node stopped may be lost. The drive is read-only until you accept the loss',
+    { hint: 'to continue with the data that is intact, run: dps-node cluster recover --force' },
   )
 }

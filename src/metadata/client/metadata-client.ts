@@ -200,8 +200,8 @@ const BACKOFF_MS_MAX = 1_000
 /** Interval at which a pending read with `onStale` checks whether the quorum has been lost. */
 const STALE_CHECK_MS = 250
 
-const NO_LEADER = 'the cluster has no leader: too few of its nodes are online'
-const SEE_STATUS = 'see which members are offline: dps-node cluster status'
+const NO_LEADER = 'the drive is read-only because too few of its machines are online'
+const SEE_STATUS = 'to see which members are offline, run: dps-node cluster status'
 
 /** The subset of the metadata client for components that only read the replicated state. */
 export type StateReader = Pick<MetadataClient, 'read'>
@@ -348,7 +348,7 @@ export class MetadataClient implements Part, ProposalReceiver {
 
   #here(): ClientReplica {
     if (this.#replica === undefined || this.#stopped) {
-      throw new DpsError('UNAVAILABLE', 'this node has no metadata at the moment')
+      throw new DpsError('UNAVAILABLE', 'the metadata is currently unavailable on this node')
     }
     return this.#replica
   }
@@ -432,11 +432,11 @@ export class MetadataClient implements Part, ProposalReceiver {
 
   #deadline(
     { timeoutMs = this.#init.timeoutMs, signal }: ExecuteOptions,
-    hint = 'it may still be done later',
+    hint = 'the operation may still complete later',
   ): Deadline {
     const errorOf = (cause: unknown) => {
       const why = cause === undefined ? '' : `: ${toDpsError(cause).message}`
-      return new DpsError('DEADLINE_EXCEEDED', `not done within ${timeoutMs} ms${why}`, {
+      return new DpsError('DEADLINE_EXCEEDED', `timed out after ${timeoutMs} ms${why}`, {
         cause,
         hint,
       })
@@ -542,7 +542,7 @@ export class MetadataClient implements Part, ProposalReceiver {
       })
       const result = await deadline.race(call, () =>
         forwarded.abort.abort(
-          new DpsError('CANCELLED', 'the caller no longer waits for the answer'),
+          new DpsError('CANCELLED', 'the caller stopped waiting for the response'),
         ),
       )
       return { result }
@@ -587,7 +587,10 @@ export class MetadataClient implements Part, ProposalReceiver {
     if (this.#components.clock.monotonicMs() - sinceMs < this.#init.leaderlessMs) return
     if (uncertain) throw unknown('the cluster has no leader', cause)
     if (this.#replica === undefined)
-      throw new DpsError('UNAVAILABLE', 'this node has no metadata', { cause, hint: SEE_STATUS })
+      throw new DpsError('UNAVAILABLE', 'the metadata is unavailable on this node', {
+        cause,
+        hint: SEE_STATUS,
+      })
     const { message, hint } = explainNoQuorum(NO_LEADER, this.#components.quorumLoss?.())
     throw new DpsError('UNAVAILABLE', message, { cause, hint })
   }
@@ -768,7 +771,7 @@ function stillReceiving(cause: unknown): DpsError {
     toDpsError(cause).code,
     "this node has not received the cluster's state yet",
     {
-      hint: 'use another node meanwhile; see: dps-node cluster status',
+      hint: 'use another node in the meantime; for details, run: dps-node cluster status',
       cause,
     },
   )

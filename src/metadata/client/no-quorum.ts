@@ -19,7 +19,7 @@ export interface QuorumLoss {
 
 /** Hint that explains how a node can rejoin after its cluster was recovered without it. */
 export const SUPERSEDED_HINT =
-  'get an invitation from the machine that has the drive now, and bring the newer files of this node along: dps-node cluster join TOKEN --import-under /from-old-server'
+  'get an invitation from the machine that now hosts the drive, then join it and import the newer files from this node: dps-node cluster join TOKEN --import-under /from-old-server'
 
 /**
  * Builds the message and hint for a loss of quorum. The message extends `headline` with which
@@ -36,20 +36,20 @@ export function explainNoQuorum(
     return { message, hint: SUPERSEDED_HINT }
   }
   if (loss === undefined || loss.absent.length === 0) {
-    const hint = 'start the machines that are off; see which: dps-node cluster status'
+    const hint = 'start the machines that are offline; to list them, run: dps-node cluster status'
     return { message: loss ? `${headline}. ${readersText(loss)}` : headline, hint }
   }
   const names = loss.absent.join(' and ')
   const [is, it, them] = loss.absent.length === 1 ? ['is', 'it', 'it'] : ['are', 'they', 'them']
   return {
-    message: `${headline}. ${names} ${is} off or unreachable. ${readersText(loss)}`,
-    hint: `${names.startsWith('a disk ') ? 'reconnect' : 'start'} ${names}, and the drive continues by itself. If ${it} ${is} gone for good, see what continuing without ${them} would lose: dps-node cluster recover`,
+    message: `${headline}. ${names} ${is} offline. ${readersText(loss)}`,
+    hint: `${names.startsWith('a disk ') ? 'reconnect' : 'start'} ${names}, and the drive will resume automatically. If ${it} ${is} permanently lost, see what you would lose by continuing without ${them}: dps-node cluster recover`,
   }
 }
 
 function readersText({ readersLeftMs }: QuorumLoss): string {
-  if (readersLeftMs <= 0) return 'Only the owner of this machine can still read'
+  if (readersLeftMs <= 0) return 'Only the owner of this machine can still read files'
   const hours = Math.floor(readersLeftMs / HOUR_MS)
   const left = hours < 2 ? 'within two hours' : `in about ${hours} hours`
-  return `Users can still read, but ${left} only the owner of this machine can`
+  return `Users can still read files, but ${left} access will be limited to the owner of this machine`
 }

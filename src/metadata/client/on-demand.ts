@@ -102,9 +102,9 @@ export class MetadataOnDemand implements Metadata {
     if (members === 1) return
     throw new DpsError(
       'UNAVAILABLE',
-      `the cluster has ${members} members, so this needs a running node`,
+      `the cluster has ${members} members, so this command requires a running node`,
       {
-        hint: 'start it with: dps-node',
+        hint: 'start the node with: dps-node',
       },
     )
   }

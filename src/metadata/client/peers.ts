@@ -153,7 +153,8 @@ export class ClusterServer implements Part {
 
   async #propose({ peer, payload, body, signal }: Call): Promise<Reply> {
     const route = { ...decodeProposeRequest(payload), from: peer }
-    if (body.byteLength === 0) throw new DpsError('INVALID_ARGUMENT', 'propose: no proposal')
+    if (body.byteLength === 0)
+      throw new DpsError('INVALID_ARGUMENT', 'propose: the request contains no proposal')
     const outcome = await this.#receiver.receiveProposal(route, body.slice(), { signal })
     return { payload: NOTHING, body: outcome }
   }

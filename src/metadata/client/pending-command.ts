@@ -56,16 +56,16 @@ export function failureOf(outcome: Outcome): DpsError {
  * left.
  */
 export function leftBehind(): DpsError {
-  return new DpsError('ABORTED', 'this node is in another cluster now', {
-    hint: 'check what this cluster contains before you repeat the command',
+  return new DpsError('ABORTED', 'this node has moved to another cluster', {
+    hint: 'check the files in the new cluster before you run the command again',
   })
 }
 
 /** Returns the UNAVAILABLE error for a command that may or may not have been applied. */
 export function unknown(why: string, cause?: unknown): DpsError {
-  return new DpsError('UNAVAILABLE', `it is unknown whether the command was applied: ${why}`, {
+  return new DpsError('UNAVAILABLE', `the change may or may not have been applied: ${why}`, {
     cause,
-    hint: 'check whether it was applied before you try again',
+    hint: 'check whether the change was applied before you try again',
   })
 }
 

@@ -48,7 +48,10 @@ export class AutomaticJoin extends WorkerPart implements Part {
       retryMaxMs: RETRY_MS_MAX,
       onError: (err, { retryMs }) => {
         this.#failure = err as DpsError
-        log.warn({ err, retry_ms: retryMs }, 'could not join the cluster of cluster.join')
+        log.warn(
+          { err, retry_ms: retryMs },
+          'could not join the cluster given in the cluster.join setting',
+        )
       },
     })
   }

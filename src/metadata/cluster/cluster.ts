@@ -474,7 +474,7 @@ export class Cluster implements Part {
   async endInvitation(id: string, options: AbortOptions = {}): Promise<void> {
     const all = await listInvitations(await this.metadata.read(options), options)
     if (!all.some((invitation) => invitation.id === id)) {
-      throw new DpsError('NOT_FOUND', `there is no invitation '${id.slice(0, 20)}'`, {
+      throw new DpsError('NOT_FOUND', `invitation '${id.slice(0, 20)}' not found`, {
         hint: 'list the invitations with: dps-node cluster invitation ls',
       })
     }
@@ -567,9 +567,9 @@ export class Cluster implements Part {
     const { peerId, incarnation, kind } = await this.#find(peer, options)
     if (kind !== 'full-time') {
       const does =
-        kind === 'witness' ? 'always votes' : 'votes only beside exactly two other voters'
+        kind === 'witness' ? 'always votes' : 'votes only when there are exactly two other voters'
       throw new DpsError('FAILED_PRECONDITION', `${peer} is a ${kind} node, which ${does}`, {
-        hint: `change that with: dps-node node set ${peer} --full-time`,
+        hint: `to make it a full-time node, run: dps-node node set ${peer} --full-time`,
       })
     }
     const id = nodeIdOf(peerId, incarnation)
@@ -584,7 +584,7 @@ export class Cluster implements Part {
     await this.metadata.execute({ type: 'setWantedRole', wantedRole, ...member }, options)
     await this.#until(
       () => roleOf(this.#membership, id) === wantedRole,
-      `${peerId} is not a ${wantedRole} yet: it becomes one as soon as it has caught up`,
+      `${peerId} is not a ${wantedRole} yet; it will become one as soon as it has caught up`,
       options,
     )
     return { peerId, role: wantedRole, onlyCopies: 0 }
@@ -610,7 +610,7 @@ export class Cluster implements Part {
     if (changes.kind === 'part-time' && diskMembersOf(records, peerId).length > 0) {
       const message = `${peer} has protected disks, so it can't be a spare`
       throw new DpsError('FAILED_PRECONDITION', message, {
-        hint: 'first retire them on that machine: dps-node disk retire DIR',
+        hint: 'retire its disks first; on that machine, run: dps-node disk retire DIR',
       })
     }
     if ((changes.kind ?? 'full-time') !== 'full-time' && !others.some(storesFiles)) {
@@ -643,7 +643,7 @@ export class Cluster implements Part {
     const { peerId, incarnation, isLost: wasLost = false } = record
     if (peerId === this.#init.peerId) {
       throw new DpsError('FAILED_PRECONDITION', 'a node cannot remove itself', {
-        hint: 'use: dps-node cluster leave',
+        hint: 'to leave the cluster, run: dps-node cluster leave',
       })
     }
     const id = nodeIdOf(peerId, incarnation)
@@ -681,9 +681,13 @@ export class Cluster implements Part {
     if (dryRun) return { ...removal, role: isMember ? roleOf(this.#membership, id) : '' }
     if (files.onlyCopies > 0 && !force) {
       const some = files.names.slice(0, EXAMPLES).join(', ')
-      throw new DpsError('FAILED_PRECONDITION', `files can't be read without ${peer}: ${some}`, {
-        hint: `move them first; this also names the vaults that must move: dps-node node drain ${peerId}`,
-      })
+      throw new DpsError(
+        'FAILED_PRECONDITION',
+        `some files can't be read without ${peer}: ${some}`,
+        {
+          hint: `move the files off that node first, which also lists any vaults that must be moved: dps-node node drain ${peerId}`,
+        },
+      )
     }
     // Seal the metadata first, so that the history contains the state from before the removal.
     await this.metadata.execute(newSeal(), options).catch((err) => {
@@ -718,7 +722,7 @@ export class Cluster implements Part {
       if (options.signal?.aborted || this.#membership.leader !== undefined) throw cause
       throw new DpsError(code, message, {
         cause,
-        hint: 'start the other members; if they are no majority without the lost one, first run: dps-node cluster recover',
+        hint: 'start the other members; if they do not form a majority without the lost machine, first run: dps-node cluster recover',
       })
     }
   }
@@ -734,9 +738,13 @@ export class Cluster implements Part {
     const { peerId, incarnation } = await this.#find(peer, options)
     const id = nodeIdOf(peerId, incarnation)
     if (roleOf(this.#membership, id) !== 'voter') {
-      throw new DpsError('FAILED_PRECONDITION', `${peerId} is a learner: only a voter can lead`, {
-        hint: `make it one with: dps-node cluster promote ${peer}`,
-      })
+      throw new DpsError(
+        'FAILED_PRECONDITION',
+        `${peerId} is a learner, and only a voter can become the leader`,
+        {
+          hint: `to make it a voter, run: dps-node cluster promote ${peer}`,
+        },
+      )
     }
     const { runner } = this.#membership
     if (runner === undefined) throw noReplica()
@@ -769,7 +777,9 @@ export class Cluster implements Part {
     const deadline = clock.monotonicMs() + CHANGE_TIMEOUT_MS
     while (!isSo()) {
       if (clock.monotonicMs() > deadline) {
-        throw new DpsError('DEADLINE_EXCEEDED', late, { hint: 'see: dps-node cluster status' })
+        throw new DpsError('DEADLINE_EXCEEDED', late, {
+          hint: 'for details, run: dps-node cluster status',
+        })
       }
       await delay(POLL_MS, signal === undefined ? {} : { signal })
     }
@@ -780,7 +790,7 @@ export class Cluster implements Part {
     if (network !== undefined) return network
     throw new DpsError(
       'FAILED_PRECONDITION',
-      'a node without a network cannot be in a cluster with others',
+      'networking is disabled on this node, so it cannot form a cluster with other nodes',
       {
         hint: 'change the mode with: dps-node config set node.mode hybrid',
       },
@@ -793,11 +803,11 @@ export class Cluster implements Part {
     throw new DpsError(
       'FAILED_PRECONDITION',
       `this node was removed from cluster ${current.clusterId}`,
-      { hint: 'join again with an invitation, or continue alone: dps-node cluster leave' },
+      { hint: 'rejoin with an invitation, or continue as a single node: dps-node cluster leave' },
     )
   }
 }
 
 function noReplica(): DpsError {
-  return new DpsError('UNAVAILABLE', 'the replica of the metadata is not open')
+  return new DpsError('UNAVAILABLE', 'the metadata replica is not open')
 }

@@ -109,7 +109,7 @@ export class DeviceNotes extends WorkerPart implements Part {
       name: this.serviceId,
       retryMaxMs: MINUTE_MS,
       follow: () => [metadata.onApplied(onApplied, subjects)],
-      onError: (err) => log.debug({ err }, 'could not save the state of a device; trying again'),
+      onError: (err) => log.debug({ err }, 'could not save the status of a device; retrying'),
     })
   }
 

@@ -40,7 +40,8 @@ export class Drills {
   async run(peerId: string, durationMs: number, options: AbortOptions = {}): Promise<void> {
     const { cluster, network } = this.#components
     checkDuration(durationMs)
-    if (network === undefined) throw new DpsError('UNAVAILABLE', 'this node has no network')
+    if (network === undefined)
+      throw new DpsError('UNAVAILABLE', 'networking is disabled on this node')
     const payload = encodeDrillRequest(cluster.brief().id, durationMs)
     await network.call(peerId, CLUSTER_METHOD.drill, payload, { ...options, timeoutMs: TIMEOUT_MS })
   }
@@ -52,7 +53,10 @@ export class Drills {
     const { id } = cluster.brief()
     if (clusterId !== id) throw new DpsError('FAILED_PRECONDITION', `this node is in cluster ${id}`)
     checkDuration(durationMs)
-    log.warn({ peer_id: peer, duration_ms: durationMs }, 'drill: this node has no connections now')
+    log.warn(
+      { peer_id: peer, duration_ms: durationMs },
+      'drill started: disconnecting this node from the network',
+    )
     timers.after(ANSWER_MS, () => void isolate(durationMs))
     return { payload: new Uint8Array() }
   }
@@ -60,7 +64,7 @@ export class Drills {
 
 function checkDuration(durationMs: number): void {
   if (durationMs >= DURATION_MS_MIN && durationMs <= DURATION_MS_MAX) return
-  throw new DpsError('INVALID_ARGUMENT', `a drill can't last ${durationMs / 1000} s`, {
-    hint: 'accepted: 1 s to 10 minutes',
+  throw new DpsError('INVALID_ARGUMENT', `invalid drill duration: ${durationMs / 1000} s`, {
+    hint: 'use a duration between 1 second and 10 minutes',
   })
 }

@@ -34,14 +34,14 @@ export async function importFormerFiles(
   if (boot === undefined) {
     // The user has deleted the directory, so retrying is pointless.
     await membership.importDone(from)
-    throw new DpsError('DATA_LOSS', `${from} is missing: its files can't be imported`)
+    throw new DpsError('DATA_LOSS', `${from} is missing, so its files can't be imported`)
   }
   const kept = await openWhole({ log: from, state: from, boot }, components, options)
   try {
     const { files } = await importNamespace(kept, metadata, under, peerId, { ...options, after })
     if (after === undefined) await importPins(kept, metadata, peerId, options)
     await membership.importDone(from)
-    log.info({ files, under }, 'imported the files of this node into the cluster')
+    log.info({ files, under }, "imported this node's files into the cluster")
     return files
   } finally {
     await kept.close()

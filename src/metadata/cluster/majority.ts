@@ -51,8 +51,8 @@ export async function checkMajorityWithout(
   const answering = after.filter((voter) => alive.has(voter)).length
   throw new DpsError(
     'FAILED_PRECONDITION',
-    `${action} ${peerOf(id)} would leave ${plural(after.length, 'voter')}, of which only ${answering} ${answering === 1 ? 'answers' : 'answer'}`,
-    { hint: 'start the other voters again, or remove those that are lost first' },
+    `${action} ${peerOf(id)} would leave ${plural(after.length, 'voter')}, of which only ${answering} ${answering === 1 ? 'is' : 'are'} online`,
+    { hint: 'first restart the offline voters, or remove the ones that are permanently lost' },
   )
 }
 
@@ -63,8 +63,8 @@ async function aliveMembers(
 ): Promise<Set<NodeId>> {
   const status = membership.status()
   if (status?.leader === undefined) {
-    throw new DpsError('UNAVAILABLE', 'the cluster has no leader now', {
-      hint: 'see which members are offline: dps-node cluster status',
+    throw new DpsError('UNAVAILABLE', 'the cluster currently has no leader', {
+      hint: 'to see which members are offline, run: dps-node cluster status',
     })
   }
   const { clusterId, nodeId } = membership.current

@@ -120,7 +120,7 @@ export class MemberDir {
     if (member !== founder.peerId) {
       throw new DpsError(
         'DATA_LOSS',
-        `the data in ${dirname(path)} belongs to the peer ${member}, but its identity.key was lost or replaced`,
+        `the data in ${dirname(path)} belongs to peer ${member}, but its identity.key was lost or replaced`,
         {
           hint: LOST_IDENTITY_HINT,
         },
@@ -182,7 +182,7 @@ export class MemberDir {
     const names = await readdir(this.path)
     if (names.includes('log') || names.includes('log.promises')) return
     throw new DpsError('DATA_LOSS', `${join(this.path, 'log')} is missing`, {
-      hint: `move ${this.path} away to continue as a cluster of one, then join again`,
+      hint: `move ${this.path} aside to continue as a single node, then rejoin the cluster`,
     })
   }
 
@@ -270,7 +270,7 @@ export async function readMember(
     [COPY_FILE, copy],
   ] as const) {
     if (membership === undefined)
-      log?.warn(`${join(path, name)} is corrupt or was deleted; its copy is used instead`)
+      log?.warn(`${join(path, name)} is corrupt or missing; using its copy instead`)
   }
   // Ignore a failure, for example on a full disk, because one good file still exists.
   if (!isDeepStrictEqual(found, copy)) await writeMember(path, usable).catch(() => {})
@@ -302,14 +302,18 @@ async function readMemberFile(file: string): Promise<Membership | undefined> {
   try {
     value = JSON.parse(text) ?? {}
   } catch (cause) {
-    throw damaged(file, 'it is not JSON', cause)
+    throw damaged(file, 'it is not valid JSON', cause)
   }
   const { check, ...checked } = value
-  if (check !== checkOf(checked)) throw damaged(file, 'its checksum is wrong')
+  if (check !== checkOf(checked)) throw damaged(file, 'its checksum does not match')
   if (Number.isSafeInteger(value.format) && (value.format as number) > MEMBER_FORMAT) {
-    throw new DpsError('FAILED_PRECONDITION', `${file} was written by a newer dps-node`, {
-      hint: 'use the dps-node version that wrote it, or a newer one',
-    })
+    throw new DpsError(
+      'FAILED_PRECONDITION',
+      `${file} was written by a newer version of dps-node`,
+      {
+        hint: 'use the dps-node version that wrote it, or a newer one',
+      },
+    )
   }
   const { clusterId, nodeId, boot, mode, members, removed, diverged, started, pendingImport } =
     value
@@ -342,7 +346,7 @@ async function readMemberFile(file: string): Promise<Membership | undefined> {
 function damaged(file: string, why: string, cause?: unknown): DpsError {
   return new DpsError('DATA_LOSS', `${file} is corrupt: ${why}`, {
     cause,
-    hint: `move ${dirname(file)} away to continue as a cluster of one, then join again`,
+    hint: `move ${dirname(file)} aside to continue as a single node, then rejoin the cluster`,
   })
 }
 

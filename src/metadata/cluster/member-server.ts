@@ -99,9 +99,13 @@ export class MemberServer {
     const application = decodeJoinRequest(payload)
     const { current } = membership
     if (application.clusterId !== current.clusterId || current.removed) {
-      throw new DpsError('NOT_FOUND', `this node is not in the cluster of the token`, {
-        hint: 'ask a member for a new token: dps-node cluster invite',
-      })
+      throw new DpsError(
+        'NOT_FOUND',
+        'this node is not in the cluster that issued the invitation',
+        {
+          hint: 'ask a member for a new invitation: dps-node cluster invite',
+        },
+      )
     }
     const view = await metadata.read({ signal })
     const cluster = readCluster(view)
@@ -110,7 +114,7 @@ export class MemberServer {
     if (application.level < readFeatureLevel(view)) {
       throw new DpsError(
         'FAILED_PRECONDITION',
-        'the members of this cluster run a newer dps-node than the joining node',
+        'the members of this cluster run a newer version of dps-node than the joining node',
         { hint: 'update dps-node on the joining node' },
       )
     }
@@ -121,9 +125,9 @@ export class MemberServer {
     ) {
       throw new DpsError(
         'FAILED_PRECONDITION',
-        'the joining node has files or other members that it would lose',
+        'the joining node has its own files or other members, which it would lose by joining',
         {
-          hint: 'if it has other members or protected disks, let it invite the other machine instead, or first run `dps-node cluster leave` or `dps-node disk retire DIR`. Otherwise import its current files, without trash and earlier versions, with: --import-under /imported',
+          hint: 'if the joining node has other members or protected disks, invite the other machine from there instead, or first run `dps-node cluster leave` or `dps-node disk retire DIR`. Otherwise, import its current files (without the trash and earlier versions) with: --import-under /imported',
         },
       )
     }
@@ -131,7 +135,7 @@ export class MemberServer {
     if (!mayManage(view, inviter, this.#components.clock.now())) {
       throw new DpsError(
         'PERMISSION_DENIED',
-        'this invitation has ended with the rights of its creator',
+        'this invitation is no longer valid because its creator has lost admin rights',
         {
           hint: 'ask for a new one: dps-node cluster invite',
         },

@@ -108,7 +108,7 @@ export function membershipWorker(
   return new PacedWorker(components, (signal) => look(signal), {
     name: 'membership',
     retryMinMs: init.checkMs,
-    onError: (err) => log.debug({ err }, 'a check of the members failed and will be repeated'),
+    onError: (err) => log.debug({ err }, 'membership check failed; retrying'),
   })
 
   /**
@@ -240,7 +240,7 @@ export function membershipWorker(
       if (record.state === 'joining' && facts.knownMs(id) <= silenceMs) {
         if (record.leaving || silenceMs < ARRIVAL_MS) continue
         await execute({ type: 'giveUpNode', peerId, incarnation }, signal)
-        log.info({ peer: peerId }, 'removing a node that was admitted but never answered')
+        log.info({ peer: peerId }, 'removing a node that was admitted but never responded')
         changed = true
         continue
       }
@@ -270,7 +270,7 @@ export function membershipWorker(
     const cancel = components.timers.after(STEP_TIMEOUT_MS, () => controller.abort(late))
     try {
       if (step.kind === 'transfer') {
-        log.info({ to: step.target }, 'transferring the leadership')
+        log.info({ to: step.target }, 'transferring leadership')
         await runner.transfer(step.target, { signal: controller.signal })
         return
       }

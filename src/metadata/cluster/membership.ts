@@ -213,7 +213,7 @@ export class ClusterMembership {
     const dataDir = shellWord(dirname(this.dir.path))
     return new DpsError('DATA_LOSS', error.message, {
       cause: error,
-      hint: `copy the files out, and then put them into a new data directory: dps-node salvage ${dataDir} --to rescued`,
+      hint: `salvage the files, then upload them to a node with a new data directory: dps-node salvage ${dataDir} --to rescued`,
     })
   }
 
@@ -243,7 +243,7 @@ export class ClusterMembership {
         await this.#open()
       })
       .catch((err) => {
-        this.#log.error({ err }, 'the damaged replica could not be opened again')
+        this.#log.error({ err }, 'could not reopen the damaged replica')
         this.#reopenAfter(toDpsError(err))
       })
   }
@@ -262,7 +262,7 @@ export class ClusterMembership {
           if (freeBytes < REOPEN_FREE_BYTES) throw error
           await this.#close()
           await this.#open()
-          this.#log.warn('the replica of the metadata is open again')
+          this.#log.warn('reopened the metadata replica')
         })
         .catch((error) => this.#reopenAfter(toDpsError(error)))
     })
@@ -352,7 +352,7 @@ export class ClusterMembership {
       this.#notify()
       this.#log.warn(
         { cluster: clusterId },
-        'this node was removed from its cluster; join again with an invitation, or leave',
+        'this node was removed from its cluster; rejoin with an invitation, or leave the cluster',
       )
     })
   }
@@ -371,7 +371,7 @@ export class ClusterMembership {
       await this.dir.update({ diverged: true, supersededAt })
       await this.#close()
       await this.#open()
-      this.#log.warn('another machine has taken over the drive, so this node is read-only now')
+      this.#log.warn('another machine has taken over the drive, so this node is now read-only')
     })
   }
 
@@ -428,7 +428,7 @@ export class ClusterMembership {
     while (this.#stale) {
       this.#stale = false
       await this.#refresh().catch((err) =>
-        this.#log.debug({ err }, 'the records of the members could not be read'),
+        this.#log.debug({ err }, 'could not read the member records'),
       )
     }
   }
@@ -462,7 +462,7 @@ export class ClusterMembership {
       .run(async () => {
         if (replica === this.replica) await this.dir.update({ members })
       })
-      .catch((err) => this.#log.warn({ err }, 'the list of the members could not be saved'))
+      .catch((err) => this.#log.warn({ err }, 'could not save the member list'))
   }
 
   /**
@@ -475,7 +475,9 @@ export class ClusterMembership {
       .run(async () => {
         if (replica === this.replica) await this.dir.update({ diverged: true })
       })
-      .catch((err) => this.#log.warn({ err }, 'could not record that this node has stepped aside'))
+      .catch((err) =>
+        this.#log.warn({ err }, 'could not record that this node has diverged from the cluster'),
+      )
   }
 
   #notify(): void {

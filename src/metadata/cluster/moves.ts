@@ -144,9 +144,13 @@ export class ClusterMoves {
 
   async #alone<T>(what: string, work: () => Promise<T>): Promise<T> {
     if (this.#moving !== undefined) {
-      throw new DpsError('ABORTED', `another cluster ${this.#moving} is running on this node`, {
-        hint: 'wait until it has finished',
-      })
+      throw new DpsError(
+        'ABORTED',
+        `a cluster ${this.#moving} operation is already running on this node`,
+        {
+          hint: 'wait until it has finished',
+        },
+      )
     }
     this.#moving = what
     try {
@@ -168,7 +172,7 @@ export class ClusterMoves {
     const hasDisks = this.#components.hasProtectedDisks?.() === true
     if (hasDisks && options.kind === 'part-time') {
       throw new DpsError('FAILED_PRECONDITION', "a machine with protected disks can't be a spare", {
-        hint: 'join it without --part-time',
+        hint: 'join without --part-time',
       })
     }
     const choices = hasDisks ? { ...options, prefersSpare: false } : options
@@ -221,9 +225,9 @@ export class ClusterMoves {
     const bound = (hasFiles && under === undefined) || membership.members.others().length > 0
     const [vault] = machine === undefined || bound ? [] : listVaults(machine)
     if (vault !== undefined) {
-      const message = `the vault '${vault.name}' belongs to this node's own cluster, and would get no more copies`
+      const message = `the vault '${vault.name}' belongs to this node's current cluster and would stop receiving backups`
       throw new DpsError('FAILED_PRECONDITION', message, {
-        hint: `invite the other nodes here, or first run: dps-node vault rm ${vault.name}`,
+        hint: `invite the other nodes to this cluster instead, or first run: dps-node vault rm ${vault.name}`,
       })
     }
     const { name, zone, disk } = this.#init
@@ -321,7 +325,7 @@ export class ClusterMoves {
   ): Promise<void> {
     const { current, replica } = this.#components.membership
     if (token.clusterId === current.clusterId) {
-      const message = 'this invitation is from before another machine took over the drive'
+      const message = 'this invitation was created before another machine took over the drive'
       throw new DpsError('FAILED_PRECONDITION', message, { hint: SUPERSEDED_HINT })
     }
     if (this.#init.disk !== undefined) return
@@ -338,10 +342,10 @@ export class ClusterMoves {
     const files = `${plural(count, 'file')} that the drive is missing, such as ${paths.join(', ')}`
     throw under === undefined
       ? new DpsError('FAILED_PRECONDITION', `this node has ${files}`, {
-          hint: 'bring them along with: --import-under /from-old-server',
+          hint: 'import them with: --import-under /from-old-server',
         })
       : new DpsError('FAILED_PRECONDITION', `this node can't import ${files}`, {
-          hint: 'save them, for example with: dps-node get --stale / -o rescued; then run: dps-node cluster leave --force; and join again',
+          hint: 'save the files, for example with: dps-node get --stale / -o rescued; then run: dps-node cluster leave --force; then join again',
         })
   }
 
@@ -369,9 +373,13 @@ export class ClusterMoves {
     const { network, client } = this.#components
     if (network === undefined || client === undefined) throw noNetwork()
     const peers = this.#peersIn(token)
-    let failure = new DpsError('UNAVAILABLE', 'the token contains no address of a member', {
-      hint: 'ask for a new one: dps-node cluster invite',
-    })
+    let failure = new DpsError(
+      'UNAVAILABLE',
+      'the invitation does not contain the address of any member',
+      {
+        hint: 'ask for a new one: dps-node cluster invite',
+      },
+    )
     for (const [peerId, addrs] of peers) {
       try {
         await network.learn(peerId, addrs)
@@ -380,7 +388,10 @@ export class ClusterMoves {
           admission.clusterId !== token.clusterId ||
           peerOf(admission.nodeId) !== this.#init.peerId
         ) {
-          throw new DpsError('INTERNAL', `peer ${peerId} answered for another node or cluster`)
+          throw new DpsError(
+            'INTERNAL',
+            `peer ${peerId} sent a response for a different node or cluster`,
+          )
         }
         return admission
       } catch (error) {
@@ -391,10 +402,14 @@ export class ClusterMoves {
       }
     }
     if (failure.code !== 'DEADLINE_EXCEEDED' && failure.code !== 'UNAVAILABLE') throw failure
-    throw new DpsError('UNAVAILABLE', `no member of the cluster answers: ${failure.message}`, {
-      cause: failure,
-      hint: 'check that the inviting node is running and can be reached from here',
-    })
+    throw new DpsError(
+      'UNAVAILABLE',
+      `could not reach any member of the cluster: ${failure.message}`,
+      {
+        cause: failure,
+        hint: 'check that the inviting node is running and reachable from this machine',
+      },
+    )
   }
 
   /** Returns the addresses of the other members listed in a token, keyed by peer id. */
@@ -434,8 +449,8 @@ export class ClusterMoves {
       )
     }
     if (isMember) return true
-    throw new DpsError('UNAVAILABLE', 'no member of the cluster answers', {
-      hint: 'check that the inviting node is running and can be reached from here',
+    throw new DpsError('UNAVAILABLE', 'could not reach any member of the cluster', {
+      hint: 'check that the inviting node is running and reachable from this machine',
     })
   }
 
@@ -448,7 +463,10 @@ export class ClusterMoves {
     } catch (error) {
       signal?.throwIfAborted()
       if (toDpsError(error).code !== 'DEADLINE_EXCEEDED') {
-        this.#components.log.debug({ err: error }, 'not caught up yet')
+        this.#components.log.debug(
+          { err: error },
+          'this node has not caught up with the cluster yet',
+        )
       }
       return false
     }
@@ -490,16 +508,20 @@ export class ClusterMoves {
     const isLed = membership.status()?.leader !== undefined
     let examples: string[] = []
     if (isLed && membership.members.withDisks(own).length > 1) {
-      throw new DpsError('FAILED_PRECONDITION', "a machine with protected disks can't leave", {
-        hint: 'run this on another machine instead: dps-node node remove NAME',
-      })
+      throw new DpsError(
+        'FAILED_PRECONDITION',
+        "a machine with protected disks can't leave the cluster",
+        {
+          hint: 'run this on another machine instead: dps-node node remove NAME',
+        },
+      )
     }
     if (!current.removed) {
       const others = membership.members.others()
       if (others.length === 0 && (isLed || membership.status()?.healing !== true)) {
         throw new DpsError(
           'FAILED_PRECONDITION',
-          'this node is a cluster of one: there is nothing to leave',
+          'this node is the only member of its cluster, so there is nothing to leave',
         )
       }
       if (onlyCopies > 0) {
@@ -567,13 +589,13 @@ export class ClusterMoves {
           'FAILED_PRECONDITION',
           'all other members have left, so this node keeps the cluster',
           {
-            hint: 'it is a cluster of one now, with the metadata of all members',
+            hint: 'it is now the only member, and has all of the metadata',
           },
         )
       }
       if (clock.monotonicMs() > deadline) {
         throw new DpsError('DEADLINE_EXCEEDED', 'the cluster has not removed this node yet', {
-          hint: 'try again; see: dps-node cluster status',
+          hint: 'try again; for details, run: dps-node cluster status',
         })
       }
       await delay(POLL_MS, options)
@@ -644,19 +666,19 @@ function importing({ under }: { under: string }): DpsError {
   return new DpsError(
     'FAILED_PRECONDITION',
     `files of this node are still being imported to ${under}`,
-    { hint: 'wait until it has finished; see: dps-node cluster status' },
+    { hint: 'wait for the import to finish; to check on it, run: dps-node cluster status' },
   )
 }
 
 function noLeaderToLeave(): DpsError {
-  return new DpsError('UNAVAILABLE', 'the cluster has no leader that could remove this node', {
-    hint: 'to leave without the consent of the cluster: dps-node cluster leave --force',
+  return new DpsError('UNAVAILABLE', 'this node cannot leave because the cluster has no leader', {
+    hint: 'to leave without informing the other members, run: dps-node cluster leave --force',
   })
 }
 
 function noNetwork(): DpsError {
   return new DpsError(
     'FAILED_PRECONDITION',
-    'a node without a network cannot be in a cluster with others',
+    'networking is disabled on this node, so it cannot form a cluster with other nodes',
   )
 }

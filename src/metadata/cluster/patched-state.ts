@@ -63,7 +63,7 @@ export async function patchState({ raft, state, to, boot, keys }: PatchInit): Pr
     if (rows === 0) losses.ranges = [EVERYTHING]
     if (losses.ranges.length > 0)
       rows += await addSealedRows(store, losses, { raft, scratch: join(to, PAGES_DIRECTORY), keys })
-    if (rows === 0) throw new DpsError('DATA_LOSS', 'it has no sealed history either')
+    if (rows === 0) throw new DpsError('DATA_LOSS', 'there is no sealed history to fall back on')
     if (store.get(MARK_KEY) === undefined) {
       const value = withChecksum(MARK_KEY, encodeMark(bootMark(boot)))
       await store.write([{ key: MARK_KEY, value }])

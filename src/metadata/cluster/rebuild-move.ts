@@ -58,7 +58,7 @@ function checkIsEmpty({ current, members, replica }: ClusterMembership): void {
 }
 
 function hasFiles(): DpsError {
-  return new DpsError('FAILED_PRECONDITION', 'this node has files of its own in its cluster', {
-    hint: 'rebuild the cluster on a new node, with another --data-dir',
+  return new DpsError('FAILED_PRECONDITION', 'this node already has files of its own', {
+    hint: 'rebuild the cluster on a new node, with a different --data-dir',
   })
 }

@@ -71,12 +71,12 @@ export async function assessRecovery(
   const { clusterId, nodeId } = current
   if (current.removed) {
     throw new DpsError('FAILED_PRECONDITION', 'this node was removed from its cluster', {
-      hint: 'continue alone with: dps-node cluster leave',
+      hint: 'to continue as a single node, run: dps-node cluster leave',
     })
   }
   const own = membership.status()
   if (own === undefined) {
-    throw new DpsError('UNAVAILABLE', 'the replica of the metadata is not open')
+    throw new DpsError('UNAVAILABLE', 'the metadata replica is not open')
   }
   const { voters } = members.configuration
   // After corruption, the new log lists only this node. In that case, `known` returns the other
@@ -85,15 +85,15 @@ export async function assessRecovery(
   if (others.length === 0 && !own.healing) {
     throw new DpsError(
       'FAILED_PRECONDITION',
-      'this node is a cluster of one: there is nothing to recover',
+      'this node is the only member of its cluster, so there is nothing to recover',
     )
   }
   if (own.diverged || own.conflictWith !== undefined) {
     // The other members can't repair this node, no matter how many of them are reachable.
     const lost = others.map(peerOf)
     const warnings = [
-      'the other members have another past: their changes since the two separated are not in the new cluster',
-      `no longer members: ${lost.join(', ')}; they must leave their cluster, and join again by invitation`,
+      'the other members have diverged from this node: the changes they made since then will not be in the new cluster',
+      `no longer members: ${lost.join(', ')}; they must leave their cluster and rejoin with an invitation`,
     ]
     return { lost, warnings }
   }
@@ -114,16 +114,20 @@ export async function assessRecovery(
   const canVote = new Set([...probes].flatMap(([id, probe]) => (isWell(probe) ? [id] : [])))
   if (isWell({ failed: own.state === 'failed', healing: own.healing })) canVote.add(nodeId)
   if (isLed && own.healing) {
-    throw new DpsError('FAILED_PRECONDITION', 'the cluster has a leader, which repairs this node', {
-      hint: 'see its progress with: dps-node cluster status',
-    })
+    throw new DpsError(
+      'FAILED_PRECONDITION',
+      'the cluster has a leader, which is repairing this node',
+      {
+        hint: 'to see the progress, run: dps-node cluster status',
+      },
+    )
   }
   const counted = isLed ? up : canVote
   if (hasMajority(voters, counted)) {
     throw new DpsError(
       'FAILED_PRECONDITION',
-      `${voters.filter((id) => counted.has(id)).length} of ${plural(voters.length, 'voter answers', 'voters answer')}: that is a majority`,
-      { hint: 'they elect a leader by themselves; see: dps-node cluster status' },
+      `${voters.filter((id) => counted.has(id)).length} of ${plural(voters.length, 'voter is', 'voters are')} reachable, which is a majority`,
+      { hint: 'they will elect a leader automatically; to check, run: dps-node cluster status' },
     )
   }
   const mine = { term: own.lastTerm, index: own.lastIndex }
@@ -136,8 +140,8 @@ export async function assessRecovery(
     const who = name === '' ? peerOf(id) : `${peerOf(id)} (${name})`
     throw new DpsError(
       'FAILED_PRECONDITION',
-      `${who} has a more complete log: term ${theirs.term} index ${theirs.index}, here term ${mine.term} index ${mine.index}`,
-      { hint: 'recover there, then let this node join it' },
+      `${who} has a more complete log: term ${theirs.term} index ${theirs.index}, compared with term ${mine.term} index ${mine.index} on this node`,
+      { hint: 'run the recovery on that node, then join it from this one' },
     )
   }
   const lost = others.map(peerOf).filter((other) => other !== peerId)
@@ -154,12 +158,12 @@ export async function assessRecovery(
       voters.includes(nodeId) &&
       voters.length === 2 &&
       voters.every((id) => ownDisks.includes(peerOf(id)))
-    if (isComplete) warnings.splice(0, 1, 'no change until now is lost', files)
+    if (isComplete) warnings.splice(0, 1, 'no changes made so far will be lost', files)
     else warnings.splice(1, 0, changes, files)
   }
   if (stopped.length > 0) {
     warnings.push(
-      `stopped, but reachable: ${stopped.join(', ')}; restart them first, it may be enough`,
+      `these members have stopped but are reachable: ${stopped.join(', ')}; restart them first, which may make a recovery unnecessary`,
     )
   }
   return { lost, warnings }
@@ -178,10 +182,10 @@ async function lossesOf(
   const time = new Date(state.mark.timeMs).toISOString().replace(/T(.*)\..*/, ' $1Z')
   const { count, paths } = await filesMissingFrom(state, peerIds, options)
   return [
-    `the last change that this node knows is from ${time}. Later ones are lost, including revocations: users, tokens, links and devices that were removed since then work again, and so do earlier passwords`,
+    `the latest change on this node is from ${time}. Later changes will be lost, including revocations: users, tokens, links and devices that were removed since then will work again, and so will old passwords`,
     count === 0
-      ? 'all files of that time are here, except cold ones, which stay in their vault'
-      : `${plural(count, 'file')} of that time can't be read without the other members, such as ${paths.join(', ')}`,
+      ? 'all files from that time are available, except cold files, which remain in their vault'
+      : `${plural(count, 'file')} from that time can't be read without the other members, such as ${paths.join(', ')}`,
   ]
 }
 
@@ -197,10 +201,10 @@ function warningsOf(
   const warnings: string[] = []
   if (lost.length > 0) {
     warnings.push(
-      `${answering} of ${plural(voters.length, 'voter')} ${answering === 1 ? 'is' : 'are'} reachable; changes that only the others have are lost`,
-      `no longer members: ${lost.join(', ')}; if one of them still runs, don't use it until it has joined again by invitation`,
-      'files whose only copies are on lost nodes stay listed, but cannot be read until these nodes are back',
-      "if a lost node has the folder of a vault, don't erase it: it may have the only copies of cold files",
+      `${answering} of ${plural(voters.length, 'voter')} ${answering === 1 ? 'is' : 'are'} reachable; changes that exist only on the other voters will be lost`,
+      `no longer members: ${lost.join(', ')}; if one of them is still running, don't use it until it has rejoined with an invitation`,
+      'files stored only on lost nodes will still be listed, but cannot be read until those nodes rejoin',
+      "if a vault is stored in a folder on a lost node, don't erase that folder: it may hold the only copies of cold files",
     )
   }
   const unsure = own.lastIndex - own.committed
@@ -210,7 +214,7 @@ function warningsOf(
     )
   }
   if (own.healing) {
-    warnings.push('the log of this node was damaged: changes that it had acknowledged may be lost')
+    warnings.push("this node's log was damaged, so changes that it had acknowledged may be lost")
   }
   return warnings
 }
@@ -256,13 +260,9 @@ export async function buildRecovered(
   try {
     const cluster = readCluster(machine)
     if (cluster === undefined) {
-      throw new DpsError(
-        'DATA_LOSS',
-        'the state on this node does not contain the record of its cluster',
-        {
-          hint: 'recover on another member, or start again without metadata: dps-node cluster leave --force',
-        },
-      )
+      throw new DpsError('DATA_LOSS', 'the metadata on this node is missing its cluster record', {
+        hint: 'run the recovery on another member, or start over without the metadata: dps-node cluster leave --force',
+      })
     }
     const incarnation = cluster.nextIncarnation
     const nodeId = nodeIdOf(peerId, incarnation)

@@ -147,7 +147,7 @@ export class NodeReports implements Part {
       slowsWhenIdle: true,
       retryMinMs: RETRY_MS,
       retryMaxMs: REPORT_EVERY_MS,
-      onError: (err) => log.debug({ err }, 'could not tell the leader how much space is left'),
+      onError: (err) => log.debug({ err }, 'could not report free space to the leader'),
     })
   }
 
@@ -303,7 +303,7 @@ export class NodeReports implements Part {
       this.#own = { ...own, ...losses, ...this.restoring() }
       this.#hasFailed = false
     } catch (err) {
-      this.#components.log.debug({ err }, 'the disks could not tell how much space is left')
+      this.#components.log.debug({ err }, 'could not measure the free disk space')
       this.#hasFailed = true
     }
     this.#hasLateAnswer = this.#asking?.isLate === true

@@ -155,8 +155,10 @@ async function openSaved({ path, scratch, boot, log, keys }: Saved): Promise<Sav
     const view = await openWithEntries({ state: to, generation: 0, boot, entries: [] }, PARTS)
     const folders = await foldersIn(view, lost.ranges)
     const losses = [
-      'its list of files is corrupt, so the latest changes may be missing',
-      ...folders.map((folder) => `files in ${folder} may be missing, outdated, or deleted ones`),
+      'the list of files is damaged, so the latest changes may be missing',
+      ...folders.map(
+        (folder) => `files in ${folder} may be missing or outdated, and deleted files may reappear`,
+      ),
     ]
     return { view, losses }
   }
@@ -170,5 +172,7 @@ async function openSaved({ path, scratch, boot, log, keys }: Saved): Promise<Sav
 
 function lossesOfLog({ damaged, remains }: SavedLog, { appliedIndex }: MetadataMachine): string[] {
   const isComplete = !damaged || appliedIndex === remains?.closedAt?.index
-  return isComplete ? [] : ['its log is corrupt, so the latest changes may be missing']
+  return isComplete
+    ? []
+    : ['the log of recent changes is damaged, so the latest changes may be missing']
 }

@@ -26,9 +26,9 @@ const LEADER_GRACE_MS = 5_000
 const SKIPPED_MAX = 100
 
 const RESTORED =
-  'the drive was restored or copied: clients that have newer files will merge them. Devices, tokens and people that were removed since then work again: remove them once more'
+  'the drive was restored from a backup or copied; clients that have newer files will merge them. Devices, tokens and users that were removed since the backup have access again, so remove them again'
 const MAYBE_RESTORED =
-  "this node can't tell whether its data directory is the original or a backup, because its file system may change inode numbers at each mount. As a precaution, clients will compare their files with the drive. If you did put a backup there, remove the devices, tokens and people that were removed since then once more"
+  "this node can't tell whether its data directory is the original or a backup, because its file system may change inode numbers at each mount. As a precaution, clients will compare their files with the drive. If you did restore a backup, any devices, tokens and users that were removed since that backup must be removed again"
 
 export interface SetBackDetectorComponents extends WorkerComponents {
   metadata: Metadata
@@ -106,7 +106,7 @@ export class SetBackDetector implements Part {
     const why = this.#copy.isCertain
       ? 'was restored from a backup'
       : "can't tell whether its data is current"
-    throw new DpsError('UNAVAILABLE', `this node ${why}, and is catching up`, {
+    throw new DpsError('UNAVAILABLE', `this node ${why} and is still catching up`, {
       hint: 'try again in a few seconds',
     })
   }

@@ -56,7 +56,7 @@ const STALLED_MS = 30_000
 
 /** Hint that explains how a node can rejoin after its history has diverged from the majority's. */
 export const DIVERGED_HINT =
-  'read docs/how-to/recovery.md. Save the files of this node before it leaves the cluster and joins again: dps-node get --stale / -o rescued'
+  'read docs/how-to/recovery.md. Before this node leaves the cluster and rejoins, save its files: dps-node get --stale / -o rescued'
 
 export interface StatusInput {
   membership: ClusterMembership
@@ -117,7 +117,7 @@ export async function clusterStatus(
     ...(client === undefined ? [] : olderOnes(membership, shown, probes)),
   ]
   if (client === undefined && shown.length > 1) {
-    const message = 'no node is running here: this is its last known state'
+    const message = 'the node is not running, so this is its last known state'
     warnings.unshift({ message, hint: 'start it with: dps-node', problem: false })
   }
   return {
@@ -222,7 +222,7 @@ export function replicaFailureOf(membership: ClusterMembership): DpsError | unde
   const status = membership.status()
   if (status === undefined ? membership.failure !== undefined : status.state === 'failed') {
     const failure = status?.failure ?? membership.failure
-    const message = `the replica of the metadata has stopped: ${failure?.message ?? 'it stopped'}`
+    const message = `the metadata replica has stopped: ${failure?.message ?? 'unknown reason'}`
     return new DpsError(failure?.code ?? 'INTERNAL', message, {
       hint: failure?.hint ?? 'restart the node',
     })
@@ -233,9 +233,9 @@ export function replicaFailureOf(membership: ClusterMembership): DpsError | unde
   const seconds = Math.round(status.diskStalledMs / 1000)
   return new DpsError(
     'UNAVAILABLE',
-    `the metadata has been waiting for the disk for ${seconds} s`,
+    `a metadata write has been waiting for the disk for ${seconds} s`,
     {
-      hint: 'check the disk of the data directory',
+      hint: 'check the disk that holds the data directory',
     },
   )
 }
@@ -250,7 +250,7 @@ export function warningsOf(membership: ClusterMembership, loss?: QuorumLoss): Cl
     return [
       {
         message: `this node was removed from cluster ${current.clusterId}`,
-        hint: 'join again with an invitation, or continue alone: dps-node cluster leave',
+        hint: 'rejoin with an invitation, or continue as a single node: dps-node cluster leave',
         problem: true,
       },
     ]
@@ -258,14 +258,14 @@ export function warningsOf(membership: ClusterMembership, loss?: QuorumLoss): Cl
   const status = membership.status()
   if (current.supersededAt !== undefined) {
     const message =
-      'another machine has taken over the drive. This node is read-only, makes no backups, and keeps the files that it has'
+      'another machine has taken over the drive. This node keeps its files, but is now read-only and no longer runs backups'
     return [{ message, hint: SUPERSEDED_HINT, problem: true }]
   }
   if (current.diverged || status?.diverged) {
     return [
       {
         message:
-          'this node has stepped aside: it has changes that the majority has lost, probably because other members were restored from backups',
+          'this node has stopped participating in the cluster: it has changes that the majority has lost, probably because other members were restored from backups',
         hint: DIVERGED_HINT,
         problem: true,
       },
@@ -280,17 +280,17 @@ export function warningsOf(membership: ClusterMembership, loss?: QuorumLoss): Cl
   if (status?.healing && !awaitsRecovery) {
     const cause =
       status.setBacks > 0
-        ? 'this node was set back to an earlier state'
-        : 'the log of this node was damaged or set back'
+        ? 'this node was rolled back to an earlier state'
+        : "this node's log was damaged or rolled back"
     warnings.push({
-      message: `${cause}: it does not vote until it has caught up`,
+      message: `${cause}; it will not vote until it has caught up`,
       hint: '',
       problem: true,
     })
   }
   if (status?.conflictWith !== undefined) {
     warnings.push({
-      message: `this node and ${nameOf(membership, status.conflictWith)} have different pasts, and no majority has decided between them`,
+      message: `this node and ${nameOf(membership, status.conflictWith)} have conflicting histories, and there is no majority to decide between them`,
       hint: 'start all members; if that does not help, read docs/how-to/recovery.md',
       problem: true,
     })
@@ -298,14 +298,14 @@ export function warningsOf(membership: ClusterMembership, loss?: QuorumLoss): Cl
   for (const nodeId of membership.replica?.clones ?? []) {
     const name = nodeId === current.nodeId ? 'this node' : nameOf(membership, nodeId)
     warnings.push({
-      message: `the data directory of ${name} was cloned: two running nodes have its identity`,
+      message: `the data directory of ${name} was cloned: two running nodes have the same identity`,
       hint: 'stop the copy. To add a node, start it with an empty data directory and invite it: dps-node cluster invite',
       problem: true,
     })
   }
   const { divergence, refusal, checkpointProblem } = membership.replica ?? {}
   if (divergence !== undefined) {
-    const message = `the metadata of this node is damaged: ${divergence}`
+    const message = `the metadata on this node is damaged: ${divergence}`
     warnings.push({ message, hint: '', problem: true })
   }
   if (checkpointProblem !== undefined) {
@@ -315,21 +315,22 @@ export function warningsOf(membership: ClusterMembership, loss?: QuorumLoss): Cl
   if (refusal !== undefined) {
     warnings.push({
       message: `this node can't catch up: ${refusal}`,
-      hint: 'if members were restored from backups, read docs/how-to/recovery.md; compare the blocks of all members with: dps-node history ls',
+      hint: 'if members were restored from backups, read docs/how-to/recovery.md; to compare their histories, run on each member: dps-node history ls',
       problem: true,
     })
   }
   const { voters } = members.configuration
   if (membership.leaderlessMs > LEADERLESS_MS && status?.state !== 'failed' && !awaitsRecovery) {
-    const headline = 'no leader: files can only be read, and may be out of date'
+    const headline =
+      'too few machines are online, so the drive is read-only and files may be out of date'
     warnings.push({ ...explainNoQuorum(headline, loss), problem: true })
   }
   if (voters.length === 2 && !runsOnOneMachine(members.records)) {
     warnings.push({
-      message: 'only 2 nodes vote: if one of them fails, the cluster becomes read-only',
+      message: 'there are only 2 voting nodes: if one of them fails, the cluster becomes read-only',
       hint:
         members.configuration.learners.length > 0
-          ? 'let a third node vote: dps-node cluster promote PEER'
+          ? 'make a third node a voter: dps-node cluster promote PEER'
           : 'invite a third node: dps-node cluster invite',
       problem: false,
     })
@@ -357,7 +358,7 @@ export function clockWarnings(
     const name = nameOf(membership, nodeId)
     const where = aheadMs > 0 ? 'ahead of' : 'behind'
     return {
-      message: `the clock of ${isOwn ? 'this node' : name} is ${roughly(Math.abs(aheadMs))} ${where} the clocks of the other nodes`,
+      message: `the clock of ${isOwn ? 'this node' : name} is ${roughly(Math.abs(aheadMs))} ${where} the other nodes`,
       hint: `correct ${isOwn ? 'the clock of this machine' : 'it'}, for example with: timedatectl set-ntp true`,
       problem: isOwn,
     }
@@ -383,7 +384,7 @@ export function timeWarnings(
   }
   const [size, left] = [roughly(doubt.sizeMs), roughly(doubt.leftMs)]
   if (doubt.kind === 'behind') {
-    const message = `the clock went back by ${size}; the cluster keeps its own time for another ${left}`
+    const message = `the clock went back by ${size}; the cluster will ignore the change for another ${left}`
     const hint = `if the clock is right, there is nothing to do. Otherwise ${correct}`
     return [{ message, hint, problem: true }]
   }
@@ -394,7 +395,7 @@ export function timeWarnings(
   const what = doubt.isAtStart
     ? `this node was off for ${size}, or the clock jumped ahead`
     : `the clock jumped ahead by ${size}`
-  const message = `${what}; for another ${left}, nothing is deleted because of this`
+  const message = `${what}; for the next ${left}, this will not cause anything to be deleted`
   const hint = `if the clock is right, there is nothing to do. Otherwise ${correct}`
   return [{ message, hint, problem: false }]
 }
@@ -424,13 +425,13 @@ function separateOnes(
   return members.flatMap(({ name, peerId, state }) => {
     const who = name || peerId
     if (probes.get(peerId)?.diverged) {
-      const message = `${who} has stepped aside: it has changes that this cluster has lost`
-      return [{ message, hint: `see what to do on ${who}: dps-node status`, problem: false }]
+      const message = `${who} has stopped participating: it has changes that this cluster has lost`
+      return [{ message, hint: `for instructions, run on ${who}: dps-node status`, problem: false }]
     }
     // A member that is merely behind learns about the others from the leader, and is online in the
     // meantime.
     if (!strangers.includes(peerId) || state === 'online' || state === 'joining') return []
-    const message = `${who} runs, but does not know this node: it may have been restored from a backup that is older than this member`
+    const message = `${who} is running, but does not know this node: it may have been restored from a backup made before this node joined`
     return [{ message, hint: 'read docs/how-to/recovery.md', problem: false }]
   })
 }
@@ -449,9 +450,9 @@ function olderOnes(
   return members
     .filter(({ peerId }) => (probes.get(peerId)?.level ?? least) < newest)
     .map(({ name, peerId }) => {
-      const what = probes.has(peerId) ? 'runs' : 'does not answer, and may run'
+      const what = probes.has(peerId) ? 'runs' : 'is not responding and may run'
       return {
-        message: `${name || peerId} ${what} an older dps-node: new features wait until it is updated`,
+        message: `${name || peerId} ${what} an older version of dps-node; new features are unavailable until it is updated`,
         hint: `update dps-node on ${name || peerId}`,
         problem: false,
       }
@@ -466,7 +467,7 @@ function silentOnes(members: readonly ClusterMember[]): ClusterWarning[] {
   const ids = voters.map(({ nodeId }) => nodeId)
   const who = `${down.length} of ${voters.length} voting nodes ${down.length === 1 ? 'is' : 'are'} offline`
   if (!hasMajority(ids, up)) {
-    const message = `${who}: without a majority the cluster is read-only`
+    const message = `${who}: without a majority, the cluster is read-only`
     return [{ message, hint: '', problem: false }]
   }
   // Warn only if one more failure would leave no majority.
@@ -476,7 +477,7 @@ function silentOnes(members: readonly ClusterMember[]): ClusterWarning[] {
   return [
     {
       message: `${who}: if another one fails, the cluster becomes read-only`,
-      hint: 'start them again; remove only one that is gone for good: dps-node node remove NAME',
+      hint: 'restart the offline nodes; remove a node only if it is permanently lost: dps-node node remove NAME',
       problem: false,
     },
   ]

@@ -88,7 +88,7 @@ export class ClusterUpkeep extends WorkerPart implements Part {
       name: 'member-upkeep',
       retryMinMs: RETRY_MS,
       onError: (err) =>
-        components.log.debug({ err }, 'a regular task of the member failed and will be repeated'),
+        components.log.debug({ err }, 'a periodic membership task failed; retrying'),
     })
   }
 

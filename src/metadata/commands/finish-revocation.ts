@@ -21,7 +21,7 @@ export const finishRevocation = defineCommand({
   apply: ({ view }, { peerId, revocation, historyKeyId }) => {
     const node = readNode(view, peerId)
     if (node?.state !== 'removed' || node.revocation !== revocation) {
-      throw new DpsError('NOT_FOUND', `node ${peerId} does not wait for this revocation`)
+      throw new DpsError('NOT_FOUND', `node ${peerId} has no such revocation pending`)
     }
     view.put(nodeKey(peerId), NODE_RECORDS.encode({ ...node, revocation: undefined }))
     if (revocation === 'everything') retireAuthority(view)

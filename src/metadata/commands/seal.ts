@@ -29,7 +29,7 @@ export const seal = defineCommand({
   apply: ({ view, index, term, timeMs, voters }, command) => {
     const cluster = readCluster(view)
     if (cluster === undefined) {
-      throw new DpsError('FAILED_PRECONDITION', 'the cluster is not complete yet')
+      throw new DpsError('FAILED_PRECONDITION', 'the cluster is still being created')
     }
     const before = readSeal(view)
     const { files, directories, symlinks, sizeBytes } = namespaceTotals(view)

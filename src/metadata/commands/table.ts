@@ -79,8 +79,8 @@ export function encodeCommand(command: Command, level = programLevel()): WireCom
   }
   throw new DpsError(
     'FAILED_PRECONDITION',
-    "some members of the cluster run an older dps-node, which can't do this",
-    { hint: 'see which ones must be updated: dps-node cluster status' },
+    "some members of the cluster run an older version of dps-node that doesn't support this",
+    { hint: 'to see which members need an update, run: dps-node cluster status' },
   )
 }
 
@@ -93,7 +93,7 @@ export function handlerOf({ tag, version }: Pick<WireCommand, 'tag' | 'version'>
   const handler = byTag.get(tag)
   if (handler === undefined || version > (handler.version ?? 1)) {
     throw new DpsError('UNIMPLEMENTED', `unknown command ${tag} (version ${version})`, {
-      hint: 'another member runs a newer dps-node: update this one',
+      hint: 'another member runs a newer version of dps-node; update this node',
     })
   }
   return handler

@@ -122,11 +122,19 @@ export function lastSealed(exported: SavedHistory): Block {
   const height = [...exported.states].at(-1)
   if (height !== undefined) return parseBlock(parseNote(exported.notes[height - 1]!).text)
   if (exported.unknownKey !== undefined) {
-    throw new DpsError('FAILED_PRECONDITION', 'the file is encrypted, and its key is not here', {
-      hint: 'add the key with: dps-node history key add',
-    })
+    throw new DpsError(
+      'FAILED_PRECONDITION',
+      'the file is encrypted, and this node does not have its key',
+      {
+        hint: 'add the key with: dps-node history key add',
+      },
+    )
   }
-  throw new DpsError('FAILED_PRECONDITION', 'the file contains no state of the paths', {
-    hint: 'export the history on another member: dps-node history export FILE',
-  })
+  throw new DpsError(
+    'FAILED_PRECONDITION',
+    'the exported history does not contain a list of files',
+    {
+      hint: 'export the history on another member: dps-node history export FILE',
+    },
+  )
 }

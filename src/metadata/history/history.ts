@@ -228,7 +228,7 @@ export class History {
           : findFiles(store, states, (file) => isSameFile(file.fileId, fileId))
       const found = await inTurns(steps, options)
       if (found.length > 0) return found
-      throw new DpsError('NOT_FOUND', 'no sealed state contains it', {
+      throw new DpsError('NOT_FOUND', 'no block in the history contains this file', {
         hint: 'list the blocks with: dps-node history ls',
       })
     } finally {
@@ -274,14 +274,14 @@ export class History {
     const time = new Date(timeMs).toISOString()
     if (!retainedBlocks(view).some((block) => block.height === height)) {
       throw new DpsError('NOT_FOUND', `the state of block ${height} (${time}) is no longer kept`, {
-        hint: 'choose the nearest time instead, for example: dps-node ls / --at 7d',
+        hint: 'specify a time instead to use the nearest block, for example: dps-node ls / --at 7d',
       })
     }
     throw new DpsError(
       'UNAVAILABLE',
       `this node doesn't have the state of block ${height} (${time}) yet`,
       {
-        hint: 'it gets the state from other members; try again later, or ask another member',
+        hint: 'it will fetch the state from the other members; try again later, or use another member',
       },
     )
   }
@@ -483,7 +483,7 @@ export class History {
     if (ending.length > 0 && !force) {
       throw new DpsError(
         'FAILED_PRECONDITION',
-        `${ending.length} of the sealed states would end now`,
+        `${ending.length} of the states kept in the history would expire now`,
         {
           hint: 'nothing was changed; an admin can force it',
         },
@@ -526,7 +526,7 @@ function blockUntil(view: View, timeMs: number): SignedBlock {
   if (block !== undefined) return block
   throw new DpsError(
     'NOT_FOUND',
-    `no block is kept from before ${new Date(timeMs).toISOString()}`,
+    `the history keeps no state from before ${new Date(timeMs).toISOString()}`,
     {
       hint: 'list the blocks with: dps-node history ls',
     },
@@ -544,7 +544,10 @@ async function blockByHash(
     found.push(...page.filter(({ hash }) => hash.startsWith(name.toLowerCase())))
   }
   if (found.length < 2) return found[0]
-  throw new DpsError('INVALID_ARGUMENT', `${found.length} blocks have a hash with ${name}`)
+  throw new DpsError(
+    'INVALID_ARGUMENT',
+    `${found.length} blocks have a hash that starts with ${name}`,
+  )
 }
 
 /** Yields the signed note at each height, or undefined if that block is missing. */

@@ -32,17 +32,17 @@ export function keyOfWords(words: string): HistoryKey {
 export function secretOfWords(text: string): Uint8Array {
   const words: string[] = text.toLowerCase().match(/\p{L}+/gu) ?? []
   const unknown = words.findIndex((word) => !wordlist.includes(word))
-  if (words.length !== WORDS) throw wrongWords(`their number is ${words.length}`)
+  if (words.length !== WORDS) throw wrongWords(`found ${words.length} instead`)
   if (unknown >= 0) throw wrongWords(`word ${unknown + 1} is misspelt`)
   try {
     return mnemonicToEntropy(words.join(' '), wordlist)
   } catch {
-    throw wrongWords('one of them is wrong, or their order')
+    throw wrongWords('a word is wrong or out of order')
   }
 }
 
 function wrongWords(why: string): DpsError {
   return new DpsError('INVALID_ARGUMENT', `these are not the ${WORDS} words of a key: ${why}`, {
-    hint: 'compare them with what you have written down',
+    hint: 'compare them with the words you wrote down',
   })
 }

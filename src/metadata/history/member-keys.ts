@@ -72,7 +72,7 @@ export class MemberKeys {
         const call = { ...options, timeoutMs: TIMEOUT_MS }
         const secret = await network!.call(peer, CLUSTER_METHOD.historyKey, request, call)
         const key = new HistoryKey(new Uint8Array(secret))
-        if (key.id !== id) throw new DpsError('DATA_LOSS', `${peer} sent another key`)
+        if (key.id !== id) throw new DpsError('DATA_LOSS', `${peer} sent the wrong key`)
         await this.add(key)
         return key
       } catch (error) {
@@ -81,7 +81,7 @@ export class MemberKeys {
       }
     }
     const why = cause === undefined ? '' : `: ${toDpsError(cause).message}`
-    throw new DpsError('UNAVAILABLE', `no member has sent the key ${id}${why}`, {
+    throw new DpsError('UNAVAILABLE', `no other member could provide the key ${id}${why}`, {
       hint: 'add it with: dps-node history key add',
     })
   }

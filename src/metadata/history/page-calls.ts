@@ -79,7 +79,7 @@ export class PageCalls implements OtherMembers {
       for (let isUseful = true; isUseful && wanted.size > 0; ) {
         const pages = await this.#ask(peer, [...wanted], options).catch((error) => {
           options.signal?.throwIfAborted()
-          log.debug({ component: 'history', err: toDpsError(error), peer }, 'got no pages')
+          log.debug({ component: 'history', err: toDpsError(error), peer }, 'could not fetch pages')
           return []
         })
         for (const page of pages) if (wanted.delete(page.name)) found.push(page)

@@ -71,7 +71,7 @@ export async function planPurge(
   const pins = fileId === undefined ? [] : pinsOf(view, [fileId])
   if (files.length + pins.length + dropped.length === 0) {
     const what = fileId === undefined ? `at ${path}` : 'with this content'
-    throw new DpsError('NOT_FOUND', `there is no file and no past version ${what}`)
+    throw new DpsError('NOT_FOUND', `there is no file or earlier version ${what}`)
   }
   const locked = lockedBlocks(retainedBlocks(view), retentionOf(view))
   if (files.some(({ entry }) => isLockedEntry(entry, nowMs))) throw lockedObject()

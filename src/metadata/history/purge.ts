@@ -138,8 +138,8 @@ async function destroy(
   for (const { fileId } of others) contents.delete(textOfKey(fileId))
   for (const { item } of contents.values()) {
     if (item.sizeBytes === 0 || !isNamed(contentOf(after, item.fileId))) continue
-    throw new DpsError('ABORTED', `${item.path} was copied or moved while it was purged`, {
-      hint: `list what still has its content: dps-node purge --dry-run ${formatCid(cidOfBytes(item.fileId))}`,
+    throw new DpsError('ABORTED', `${item.path} was copied or moved while it was being purged`, {
+      hint: `list the remaining copies with: dps-node purge --dry-run ${formatCid(cidOfBytes(item.fileId))}`,
     })
   }
 }

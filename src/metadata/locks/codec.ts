@@ -26,4 +26,4 @@ export function lockSessionKey(session: number): KeyText {
 
 export const FILE_LOCKS = recordCodec('locks', wire.FileLocks)
 
-export const LOCK_SESSIONS = recordCodec('a session of locks', wire.LockSession)
+export const LOCK_SESSIONS = recordCodec('a lock session', wire.LockSession)

@@ -44,7 +44,9 @@ export function decodeProposal(bytes: Uint8Array): Proposal {
   const proposal = decodeEnvelope(wire.Proposal, bytes)
   const { session, seq, lowest, tag, version } = proposal
   if (session === 0 ? seq + lowest > 0 : lowest < 1 || lowest > seq) {
-    throw bad(`proposal: ${seq} in session ${session}, unanswered from ${lowest}`)
+    throw bad(
+      `proposal: invalid sequence number ${seq} in session ${session} (lowest unanswered: ${lowest})`,
+    )
   }
   if (tag === 0 || version === 0) throw bad('proposal: no command')
   return proposal
@@ -144,7 +146,7 @@ function markToWire({ configuration, unconfirmedMs = 0, ...mark }: StateMark): W
 function markFromWire({ voters, learners, ...mark }: WireMark): StateMark {
   const { level, index, term, timeMs, unconfirmedMs } = mark
   for (const value of [level, index, term, timeMs, unconfirmedMs]) {
-    if (!Number.isSafeInteger(value)) throw bad('state mark: a number beyond 2^53')
+    if (!Number.isSafeInteger(value)) throw bad('state mark: a number exceeds 2^53')
   }
   const configuration = configurationOf(voters, learners)
   return { level, index, term, timeMs, configuration, ...(unconfirmedMs > 0 && { unconfirmedMs }) }
@@ -217,7 +219,7 @@ export function encodeProposeRequest(target: ProposeTarget): Uint8Array {
 export function decodeProposeRequest(bytes: Uint8Array): ProposeTarget {
   const { clusterId, to, waiting } = decodeMessage('propose', () => ProposeRequest.decode(bytes))
   if ([clusterId, to, waiting].some(({ length }) => length > PROPOSE_ID_CHARS_MAX)) {
-    throw bad('propose: an id that is too long')
+    throw bad('propose: an id is too long')
   }
   return { clusterId, to, ...(waiting !== '' && { waiting }) }
 }

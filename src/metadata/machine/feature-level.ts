@@ -101,9 +101,9 @@ export function checkKnownLevel(level: number): void {
   if (level <= programLevel()) return
   throw new DpsError(
     'UNIMPLEMENTED',
-    `the cluster has feature level ${level}, not ${programLevel()}`,
+    `the cluster uses feature level ${level}, but this node only supports level ${programLevel()}`,
     {
-      hint: 'the other members run a newer dps-node: update this one; see docs/how-to/update.md',
+      hint: 'the other members run a newer version of dps-node, so update this node; see docs/how-to/update.md',
     },
   )
 }

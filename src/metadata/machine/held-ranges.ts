@@ -101,7 +101,7 @@ export function rangesIn(summary: Uint8Array): HeldRange[] {
   for (const [lastKey, digest] of recordsOf(summary)) {
     const gte = ranges.at(-1)?.lt ?? STATE_RANGE.gte
     if (compareKeys(lastKey, gte) < 0 || compareKeys(lastKey, STATE_RANGE.lt) >= 0) {
-      throw broken('the keys in the summary of its receiver are not in order')
+      throw broken("the keys in the receiver's summary are out of order")
     }
     ranges.push({ number: ranges.length, gte, lt: keyAfter(lastKey), lastKey, digest })
   }
@@ -129,5 +129,5 @@ export function keptRange(ranges: readonly HeldRange[], value: Uint8Array): Held
   if (range !== undefined && compareKeys(range.digest, value.subarray(NUMBER_BYTES)) === 0) {
     return range
   }
-  throw broken('it leaves out rows that this replica does not have')
+  throw broken('the sender skipped rows that this replica does not have')
 }

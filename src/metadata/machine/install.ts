@@ -138,7 +138,7 @@ export class GenerationInstall implements StateInstall {
   async write(chunk: Uint8Array): Promise<void> {
     const { kind, number, payload } = decodePiece(chunk)
     if (this.#writing || number !== this.#received || this.#whole) {
-      throw new DpsError('ABORTED', `snapshot: piece ${number} is not the next one`, {
+      throw new DpsError('ABORTED', `snapshot: piece ${number} is out of order`, {
         hint: `continue with piece ${this.#received}`,
       })
     }
@@ -170,7 +170,7 @@ export class GenerationInstall implements StateInstall {
   }
 
   async #finish(): Promise<void> {
-    if (!this.#whole) throw broken(`it ends after ${plural(this.#received, 'piece')}`)
+    if (!this.#whole) throw broken(`truncated after ${plural(this.#received, 'piece')}`)
     await this.#init.check?.(this.store)
     // Write the mark last, so that only a complete state has one.
     const value = withChecksum(MARK_KEY, encodeMark(this.#mark!))
@@ -209,12 +209,14 @@ export class GenerationInstall implements StateInstall {
     checkLevel(mark)
     const { index, term } = this.meta
     if (mark.index !== index || mark.term !== term) {
-      throw broken(`of index ${mark.index}, term ${mark.term} instead of ${index}, ${term}`)
+      throw broken(
+        `expected index ${index} and term ${term}, but got index ${mark.index} and term ${mark.term}`,
+      )
     }
     // Raft validates later membership changes against the configuration in `meta`, so the two must
     // match.
     if (!isDeepStrictEqual(mark.configuration, this.meta.configuration)) {
-      throw broken('its members are not those that were announced')
+      throw broken('the members differ from those that were announced')
     }
     this.#mark = mark
   }
@@ -227,15 +229,15 @@ export class GenerationInstall implements StateInstall {
       this.#records++
       if (key.byteLength === 0) {
         const { number, lastKey } = keptRange(held, value)
-        if (number < this.#nextHeld) throw broken('its keys are not in order')
+        if (number < this.#nextHeld) throw broken('the keys are out of order')
         while (this.#nextHeld < number) await this.#removeHeld(writes)
         this.#nextHeld++
         last = lastKey
         continue
       }
       if (last === undefined ? compareKeys(key, STATE_RANGE.gte) < 0 : compareKeys(last, key) >= 0)
-        throw broken('its keys are not in order')
-      if (compareKeys(key, MARK_KEY) === 0) throw broken('it contains a second mark')
+        throw broken('the keys are out of order')
+      if (compareKeys(key, MARK_KEY) === 0) throw broken('found a second state mark')
       while (this.#nextHeld < held.length && compareKeys(held[this.#nextHeld]!.gte, key) <= 0) {
         await this.#removeHeld(writes)
       }
@@ -243,7 +245,7 @@ export class GenerationInstall implements StateInstall {
       last = key
     }
     if (last !== undefined && compareKeys(last, STATE_RANGE.lt) >= 0) {
-      throw broken('it contains a key that no state has')
+      throw broken('found a key outside the valid range')
     }
     if (writes.length > 0) await this.store.write(writes)
     this.#lastKey = last && Uint8Array.from(last)
@@ -252,7 +254,7 @@ export class GenerationInstall implements StateInstall {
   async #takeTail(payload: Uint8Array): Promise<void> {
     const { records, digest } = decodeSnapshotTail(payload)
     if (records !== this.#records || compareKeys(digest, this.#digest) !== 0) {
-      throw new DpsError('DATA_LOSS', 'snapshot: its pieces do not match the hash in its tail')
+      throw new DpsError('DATA_LOSS', 'snapshot: the pieces do not match the final hash')
     }
     const writes: StoreWrite[] = []
     while (this.#nextHeld < this.#held.length) await this.#removeHeld(writes)

@@ -216,7 +216,7 @@ class LevelGeneration implements StateGeneration {
 
   async close(): Promise<void> {
     await this.#db.close().catch((error) => {
-      throw new DpsError('UNAVAILABLE', `${this.#path} does not close`, { cause: error })
+      throw new DpsError('UNAVAILABLE', `could not close ${this.#path}`, { cause: error })
     })
   }
 }

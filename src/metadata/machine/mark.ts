@@ -19,7 +19,10 @@ export function bootMark(configuration: Configuration): StateMark {
  */
 export function checkLevel({ level }: StateMark): void {
   if (level < FIRST_LEVEL) {
-    throw new DpsError('UNIMPLEMENTED', 'a development build from before format 1 wrote this state')
+    throw new DpsError(
+      'UNIMPLEMENTED',
+      'this state was written by a development build from before format 1',
+    )
   }
   checkKnownLevel(level)
 }

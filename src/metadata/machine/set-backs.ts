@@ -13,7 +13,7 @@ import type { Getter } from './view.js'
 
 const KEY = keyOf(PREFIX.meta, 'set-back')
 
-const SET_BACKS = recordCodec('a set-back', wire.SetBack)
+const SET_BACKS = recordCodec('a rollback', wire.SetBack)
 
 /**
  * Returns the cluster's latest rollback. All its fields are 0 or empty if the cluster has never

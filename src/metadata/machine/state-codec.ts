@@ -32,7 +32,8 @@ class ViewingReader extends ProtonsReader {
    * recursively, so the outcome would depend on each replica's stack size.
    */
   override skipType(wireType: number): void {
-    if (wireType === START_GROUP) throw new DpsError('INVALID_ARGUMENT', 'it contains a group')
+    if (wireType === START_GROUP)
+      throw new DpsError('INVALID_ARGUMENT', 'protobuf groups are not allowed')
     super.skipType(wireType)
   }
 
@@ -95,13 +96,15 @@ export function encodeState<T>(message: Message<T>, value: NoInfer<T>): Uint8Arr
     // would keep the whole 8 KiB pool in memory.
     return bytes.byteLength < bytes.buffer.byteLength ? new Uint8Array(bytes) : bytes
   } catch (cause) {
-    throw new DpsError('INVALID_ARGUMENT', `${message.name}: it cannot be encoded`, { cause })
+    throw new DpsError('INVALID_ARGUMENT', `${message.name}: the message cannot be encoded`, {
+      cause,
+    })
   }
 }
 
 function read<T>(message: Message<T>, from: Reader): T {
   const value = message.read(from, from.len)
-  if (from.pos !== from.len) throw new DpsError('INVALID_ARGUMENT', 'it is cut off')
+  if (from.pos !== from.len) throw new DpsError('INVALID_ARGUMENT', 'the message is truncated')
   return value
 }
 

@@ -11,7 +11,7 @@ import type { StateValue } from './state-value.js'
 const CRC_BYTES = 4
 
 export const CORRUPT_STATE_HINT =
-  'try again in a moment, because the node rebuilds its state by itself. If this error stays, restart the node'
+  'the node rebuilds its state automatically, so try again in a moment. If the error persists, restart the node'
 
 /**
  * Prefixes a value with its checksum for storage. The result may share its buffer with other

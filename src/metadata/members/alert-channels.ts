@@ -5,7 +5,7 @@ import type { AlertChannelsRecord } from '../../wire/state/types.js'
 import { defineCommand, type Getter, keyOf, PREFIX, recordCodec } from '../machine/index.js'
 
 export const ALERT_CHANNELS_KEY = keyOf(PREFIX.meta, 'alerts')
-const RECORD = recordCodec('the channels for alerts', wire.AlertChannelsRecord)
+const RECORD = recordCodec('the alert channels', wire.AlertChannelsRecord)
 const NONE = new Uint8Array(0)
 
 /**

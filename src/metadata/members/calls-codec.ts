@@ -56,14 +56,14 @@ const FOR_NODE = {
   name: 'invitation token',
   other: 'this is not an invitation token',
   hint: 'ask a member for a token, and copy the whole line: dps-node cluster invite',
-  use: 'this invitation is for a node: dps-node cluster join TOKEN',
+  use: 'this is an invitation token for a node; to use it, run: dps-node cluster join TOKEN',
 }
 const FOR_DEVICE: typeof FOR_NODE = {
   prefix: 'dpsdevice1',
   name: 'code',
-  other: 'this is not a code for a device',
-  hint: 'on a node, create one and copy the whole line: dps-node device invite',
-  use: 'this code is for a device: dps-node device join CODE',
+  other: 'this is not a device code',
+  hint: 'create a code on a machine that hosts the drive, and copy the whole line: dps-node device invite',
+  use: 'this is a device code; to use it, run: dps-node device join CODE',
 }
 const TOKEN_CHARS_MAX = 8192
 const CHECK_BYTES = 4
@@ -526,7 +526,7 @@ export function encodeReportRequest(clusterId: string, own: NodeReport): Uint8Ar
 export function decodeReportRequest(bytes: Uint8Array): { clusterId: string; own: NodeReport } {
   return read('report', () => {
     const { clusterId, own } = ReportRequest.decode(bytes, { limits: { own: REPORT_LIMITS } })
-    if (own === undefined) throw bad('it is empty')
+    if (own === undefined) throw bad('the request is empty')
     return { clusterId: idFrom(clusterId), own: { ...own, peerId: idFrom(own.peerId) } }
   })
 }
@@ -584,7 +584,7 @@ export function decodePagesRequest(bytes: Uint8Array): { clusterId: string; name
   return read('request for pages', () => {
     const wire = PagesRequest.decode(bytes, { limits: { names: PAGES_MAX } })
     if (wire.names.some((name) => name.length !== PAGE_NAME_BYTES))
-      throw bad('the name of a page has a wrong length')
+      throw bad('a page name has the wrong length')
     return { clusterId: idFrom(wire.clusterId), names: wire.names }
   })
 }
@@ -631,7 +631,7 @@ function someAddrs(addrs: readonly string[]): string[] {
 function kindOf(text: string): NodeKind {
   const kind = NODE_KINDS.find((each) => each === (text || 'full-time'))
   if (kind === undefined)
-    throw bad(`a node is ${NODE_KINDS.join(', ')}, not ${JSON.stringify(text)}`)
+    throw bad(`invalid node kind ${JSON.stringify(text)}; expected one of ${NODE_KINDS.join(', ')}`)
   return kind
 }
 
@@ -660,7 +660,7 @@ function nameFrom(text: string): string {
 }
 
 function secretFrom(secret: Uint8Array): Uint8Array {
-  if (secret.byteLength !== SECRET_BYTES) throw bad('the secret has a wrong length')
+  if (secret.byteLength !== SECRET_BYTES) throw bad('the secret has the wrong length')
   return new Uint8Array(secret)
 }
 
@@ -671,7 +671,7 @@ function read<T>(what: string, decode: () => T): T {
     if (cause instanceof DpsError) {
       throw new DpsError('INVALID_ARGUMENT', `${what}: ${cause.message}`)
     }
-    throw new DpsError('INVALID_ARGUMENT', `${what}: it cannot be decoded`, { cause })
+    throw new DpsError('INVALID_ARGUMENT', `${what}: the message cannot be decoded`, { cause })
   }
 }
 

@@ -65,7 +65,10 @@ const foundCluster = defineCommand({
     const found = readCluster(view)
     if (found !== undefined) {
       if (found.clusterId === clusterId) return {}
-      throw new DpsError('FAILED_PRECONDITION', `this is cluster ${found.clusterId} already`)
+      throw new DpsError(
+        'FAILED_PRECONDITION',
+        `this cluster already has the id ${found.clusterId}`,
+      )
     }
     put(view, {
       clusterId,
@@ -88,11 +91,11 @@ const createInvitation = defineCommand({
     if (usesMax < 1 || usesMax > INVITATION_USES_MAX) {
       throw new DpsError(
         'INVALID_ARGUMENT',
-        `an invitation has 1 to ${INVITATION_USES_MAX} uses, not ${usesMax}`,
+        `an invitation must allow between 1 and ${INVITATION_USES_MAX} uses, but ${usesMax} were requested`,
       )
     }
     if (ttlMs < 1 || ttlMs > INVITATION_TTL_MS_MAX) {
-      throw new DpsError('INVALID_ARGUMENT', 'an invitation is valid for at most 30 days')
+      throw new DpsError('INVALID_ARGUMENT', 'an invitation can be valid for at most 30 days')
     }
   },
   audit: ({ id, ttlMs, usesMax }) => ({
@@ -101,7 +104,7 @@ const createInvitation = defineCommand({
   apply: ({ view, timeMs, caller }, { id, secretHash, ttlMs, usesMax, createdBy }) => {
     clusterOf(view)
     if (readInvitation(view, id) !== undefined) {
-      throw new DpsError('ALREADY_EXISTS', `invitation ${id} exists already`)
+      throw new DpsError('ALREADY_EXISTS', `invitation ${id} already exists`)
     }
     const expiresAtMs = timeMs + ttlMs
     const invitation = { id, secretHash, expiresAtMs, usesMax, usedBy: [], createdBy }
@@ -128,7 +131,7 @@ const admitNode = defineCommand({
     const invitation = readInvitation(view, invitationId)
     // Use the same error for both cases, so that it doesn't reveal which ids exist.
     if (invitation === undefined || !isSame(invitation.secretHash, secretHash)) {
-      throw refused('this invitation is not known here')
+      throw refused('this invitation is not valid for this cluster')
     }
     if (timeMs >= invitation.expiresAtMs) throw refused('this invitation has expired')
     const { peerId } = described
@@ -136,14 +139,14 @@ const admitNode = defineCommand({
     const earlier = readNode(view, peerId)
     if (earlier?.isLost) {
       throw new DpsError('PERMISSION_DENIED', 'this node was reported as lost', {
-        hint: 'if you have the machine back, save its files, and join with a new data directory',
+        hint: 'if you have the machine back, save its files and then join with a new data directory',
       })
     }
     // The leader is about to revoke the invitations of such nodes. A join would also overwrite the
     // pending revocation in the node's record.
     if (earlier?.revocation !== undefined) throw refused('this node is still being removed')
     if (readNode(view, invitation.createdBy)?.revocation !== undefined) {
-      throw refused('the node that has created this invitation was removed')
+      throw refused('the node that created this invitation has been removed')
     }
     const isStillIn = earlier !== undefined && earlier.state !== 'removed' && !earlier.leaving
     // A member may repeat its join without consuming another use, because the first response may
@@ -250,7 +253,7 @@ const forgetNode = defineCommand({
   apply: ({ view, timeMs }, member) => {
     const node = memberOf(view, member)
     if (!node.leaving) {
-      throw new DpsError('FAILED_PRECONDITION', `node ${member.peerId} is not on its way out`)
+      throw new DpsError('FAILED_PRECONDITION', `node ${member.peerId} is not being removed`)
     }
     putNode(view, { ...node, state: 'removed', stateSinceMs: timeMs })
     return {}
@@ -289,7 +292,7 @@ const refoundCluster = defineCommand({
     }
     const node = readNode(view, peerId)
     if (node === undefined) {
-      throw new DpsError('FAILED_PRECONDITION', `node ${peerId} was no member of ${formerId}`)
+      throw new DpsError('FAILED_PRECONDITION', `node ${peerId} was not a member of ${formerId}`)
     }
     putNode(view, {
       ...node,
@@ -469,7 +472,7 @@ export const CLUSTER_COMMANDS = [
 function clusterOf(view: Getter): ClusterRecord {
   const cluster = readCluster(view)
   if (cluster !== undefined) return cluster
-  throw new DpsError('FAILED_PRECONDITION', 'this cluster has not been founded yet')
+  throw new DpsError('FAILED_PRECONDITION', 'this cluster has not been created yet')
 }
 
 /**
@@ -480,7 +483,7 @@ function clusterOf(view: Getter): ClusterRecord {
 function memberOf(view: Getter, { peerId, incarnation }: MemberId): NodeRecord {
   const node = readNode(view, peerId)
   if (node === undefined || node.state === 'removed' || node.incarnation !== incarnation) {
-    throw new DpsError('NOT_FOUND', `node ${peerId} (join ${incarnation}) is no member`)
+    throw new DpsError('NOT_FOUND', `node ${peerId} (incarnation ${incarnation}) is not a member`)
   }
   return node
 }

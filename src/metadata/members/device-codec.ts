@@ -70,5 +70,5 @@ export function encodeContacts(asked: readonly (LastContact | undefined)[]): Uin
  * @throws INVALID_ARGUMENT if the response is malformed
  */
 export function decodeContacts(bytes: Uint8Array): { contacts: LastContact[]; answered: number } {
-  return decodeMessage('answer about devices', () => ContactsReply.decode(bytes))
+  return decodeMessage('device contacts response', () => ContactsReply.decode(bytes))
 }

@@ -209,12 +209,12 @@ export class ClusterMembers {
         'INVALID_ARGUMENT',
         `${text} matches several members: ${list.sort().join(', ')}`,
         {
-          hint: 'use a longer part of the peer id',
+          hint: 'use a longer prefix of the peer id',
         },
       )
     }
     throw new DpsError('NOT_FOUND', `no member matches ${JSON.stringify(text)}`, {
-      hint: 'list them with: dps-node cluster status',
+      hint: 'list the members with: dps-node cluster status',
     })
   }
 }

@@ -75,7 +75,7 @@ export function namesOfPath(path: string): string[] {
   const [, bucket, key] = BUCKET_PATH.exec(path) ?? []
   if (bucket !== undefined) return key ? [bucket, key] : [bucket]
   if (path.startsWith('/')) return path.split('/').filter((name) => name !== '')
-  throw new DpsError('INVALID_ARGUMENT', `'${path}' is not a path in the cluster`, {
-    hint: "cluster paths start with '/'",
+  throw new DpsError('INVALID_ARGUMENT', `'${path}' is not a valid path on the drive`, {
+    hint: "paths on the drive start with '/'",
   })
 }

@@ -49,7 +49,7 @@ export async function* searchEntries(
   if (text.length > SEARCH_CHARACTERS_MAX) {
     throw new DpsError(
       'INVALID_ARGUMENT',
-      `a search has at most ${SEARCH_CHARACTERS_MAX} characters`,
+      `a search query can be at most ${SEARCH_CHARACTERS_MAX} characters long`,
     )
   }
   if (text.trim() === '') return

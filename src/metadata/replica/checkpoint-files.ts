@@ -259,7 +259,7 @@ export async function restoreState({
   // A corrupt log may have lost the chain's last entry. In that case the replica knows that it is
   // missing entries.
   if (fit === 'gap' || (fit === 'foreign' && !log.damaged))
-    throw new DpsError('DATA_LOSS', `${from} has no copy of the state that the log continues`)
+    throw new DpsError('DATA_LOSS', `${from} has no copy of the state that matches the log`)
   await rm(to, { recursive: true, force: true })
   const store = new LevelStateStore(to)
   const components = { store, handlerOf, timers: systemTimers, log: silentLog }

@@ -336,7 +336,7 @@ export class StateCheckpoint implements LogArchive {
     }
     if (wouldFit) return
     throw new DiskFullError(`${this.#folder} needs ${humanBytes(neededBytes)} of free space`, {
-      hint: 'free space on that disk',
+      hint: 'free up space on that disk',
     })
   }
 

@@ -49,7 +49,7 @@ export async function checkReceivedChain(own: Getter, received: StateGeneration)
       const { text, signatures } = parseNote(note)
       const isKnown = height <= known
       if (isKnown && parseNote(noteAt(own, height) ?? '').text !== text) {
-        return 'this node has another block at this height'
+        return 'this node has a different block at this height'
       }
       const block = parseBlock(text)
       const found = isKnown
@@ -62,7 +62,7 @@ export async function checkReceivedChain(own: Getter, received: StateGeneration)
     if (what !== undefined) {
       throw new DpsError(
         'FAILED_PRECONDITION',
-        `another member sent a state with a changed past: block ${height}: ${what}`,
+        `another member sent a state with an altered history: block ${height}: ${what}`,
       )
     }
     await turn()

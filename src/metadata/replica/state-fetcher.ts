@@ -112,7 +112,10 @@ export class StateFetcher {
     if (names.length === 0) return []
     const pages = await this.#fetchSome(names, options)
     if (pages.length === names.length) return pages
-    throw new DpsError('UNAVAILABLE', 'no member has all pages of a sealed state')
+    throw new DpsError(
+      'UNAVAILABLE',
+      'some pages of a sealed state are not available from any member',
+    )
   }
 
   /**

@@ -243,7 +243,7 @@ export class StateSealer implements Part {
       signal.throwIfAborted()
       const { message } = toDpsError(err)
       if (message !== this.#keyProblem) {
-        log.warn({ component: 'history', err }, `this node can't make blocks: ${message}`)
+        log.warn({ component: 'history', err }, `this node can't create history blocks: ${message}`)
       }
       this.#keyProblem = message
       throw err
@@ -303,7 +303,7 @@ export class StateSealer implements Part {
     const store = await pages.open()
     const key = await this.#fetcher.firstDifference(store, own, block.root, { signal })
     const where = key === undefined ? '' : `; the first difference is ${nameOfKey(state(), key)}`
-    const message = `this node computed another state for block ${block.height} than a majority${where}`
+    const message = `this node computed a different state for block ${block.height} than the majority${where}`
     log.error({ component: 'history', height: block.height }, message)
     await pages.reopen(new DpsError('DATA_LOSS', message))
     onDiverged(message)

@@ -75,11 +75,11 @@ export class TimeKeeper implements Part {
       follow: (worker) => [metadata.onApplied(() => worker.noteChange())],
       slowsWhenIdle: true,
       retryMinMs: MINUTE_MS,
-      onError: (err) => log.debug({ component: 'metadata', err }, 'could not save the time'),
+      onError: (err) => log.debug({ component: 'metadata', err }, 'could not save the clock state'),
     })
     this.#correcting = leaderWorker(components, (signal) => this.#correct({ signal }), {
       name: 'date-correction',
-      task: 'correct the dates of a wrong clock',
+      task: 'correct the timestamps written by a wrong clock',
       slowsWhenIdle: true,
     })
   }
@@ -137,7 +137,10 @@ export class TimeKeeper implements Part {
       const notBeforeMs = Math.round(shift.notBeforeMs)
       const beyondMs = Math.round(shift.beyondMs ?? 0)
       await metadata.execute({ type: 'correctTime', shiftMs, notBeforeMs, beyondMs }, options)
-      log.warn({ component: 'metadata', shiftMs }, 'the clock was wrong; correcting its dates')
+      log.warn(
+        { component: 'metadata', shiftMs },
+        'the clock was wrong; correcting the affected timestamps',
+      )
       return 0
     }
     if (correction !== undefined) await this.#correctDates(view, correction, options)

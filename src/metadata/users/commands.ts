@@ -118,7 +118,7 @@ const setUser = defineCommand({
     const { name, isNew, password, passkey, keptLogin } = command
     const before = readUser(view, name)
     if (isNew && before !== undefined) {
-      throw new DpsError('ALREADY_EXISTS', `there is already a user '${name}'`, {
+      throw new DpsError('ALREADY_EXISTS', `the user '${name}' already exists`, {
         hint: `change the user with: dps-node user set ${name}`,
       })
     }
@@ -214,7 +214,7 @@ const createToken = defineCommand({
     const user = token.user === '' ? undefined : readUser(view, token.user)
     if (token.user !== '' && user === undefined) throw noUser(token.user)
     if (readToken(view, token.id) !== undefined) {
-      throw new DpsError('ALREADY_EXISTS', `there is already a token ${token.id}`)
+      throw new DpsError('ALREADY_EXISTS', `the token ${token.id} already exists`)
     }
     if (token.parent !== '' && readToken(view, token.parent) === undefined) {
       throw new DpsError('NOT_FOUND', `the token ${token.parent} was removed`)
@@ -256,7 +256,8 @@ const joinDevice = defineCommand({
       invitation?.device === 'invited' &&
       invitation.expiresAtMs > timeMs &&
       Buffer.compare(invitation.secretHash, codeHash) === 0
-    if (!isOpen) throw new DpsError('NOT_FOUND', 'the code was used, has expired or was removed')
+    if (!isOpen)
+      throw new DpsError('NOT_FOUND', 'the code has already been used, has expired or was revoked')
     const expiresAtMs = readToken(view, invitation.parent)?.expiresAtMs ?? 0
     const token = { ...invitation, secretHash, label: name, expiresAtMs, device: 'joined' } as const
     view.put(tokenKey(id), TOKENS.encode(token))
@@ -319,7 +320,7 @@ const countGuestFile = defineCommand({
   audit: null,
   apply: ({ view }, { id, sizeBytes, isTakenBack }) => {
     const link = readToken(view, id)
-    if (link === undefined) throw new DpsError('NOT_FOUND', 'this link has ended')
+    if (link === undefined) throw new DpsError('NOT_FOUND', 'this link has expired or was revoked')
     if (!isTakenBack) checkLinkRoom(link, sizeBytes)
     const { usedBytes, usedFiles } = linkQuota(link)
     const by = isTakenBack ? -1 : 1
@@ -371,7 +372,7 @@ const setAuthority = defineCommand({
   apply: ({ view }, authority) => {
     const before = readAuthority(view)
     if (before !== undefined && !isRetired(before)) {
-      throw new DpsError('ALREADY_EXISTS', 'the cluster has a certificate authority already')
+      throw new DpsError('ALREADY_EXISTS', 'the cluster already has a certificate authority')
     }
     putAuthority(view, authority)
     return {}
@@ -455,9 +456,13 @@ function changedRights(before: User | undefined, command: SetUser): Rights {
  */
 function checkRights({ role, paths, readOnlyPaths = [] }: Rights): void {
   if (role === 'admin' && !paths.includes('/')) {
-    throw new DpsError('INVALID_ARGUMENT', 'an admin manages the whole cluster, not one folder', {
-      hint: 'choose the role reader or writer, or the folder /',
-    })
+    throw new DpsError(
+      'INVALID_ARGUMENT',
+      "an admin manages the whole drive and can't be restricted to a folder",
+      {
+        hint: 'choose the role reader or writer, or the folder /',
+      },
+    )
   }
   if (role === 'admin' && readOnlyPaths.length > 0) {
     throw new DpsError('INVALID_ARGUMENT', "an admin can't have read-only folders", {
@@ -502,7 +507,7 @@ function count(view: Draft, what: keyof AccessTotals, change: number, max: numbe
   const totals = readTotals(view)
   const next = totals[what] + change
   if (next > max) {
-    throw new DpsError('RESOURCE_EXHAUSTED', `more than ${max} ${what} are not possible`, {
+    throw new DpsError('RESOURCE_EXHAUSTED', `a drive can have at most ${max} ${what}`, {
       hint: 'remove those that are no longer needed',
     })
   }
@@ -515,5 +520,5 @@ function tokenName({ id, user }: Pick<AccessToken, 'id' | 'user'>): string {
 
 function checkAuthority(authority: SetAuthority): void {
   if (encodeState(wire.SetAuthority, authority).length <= AUTHORITY_BYTES_MAX) return
-  throw new DpsError('INVALID_ARGUMENT', 'a certificate authority is too large')
+  throw new DpsError('INVALID_ARGUMENT', 'the certificate authority record is too large')
 }

@@ -52,8 +52,8 @@ const TOKEN_ID = /^[a-z0-9]{8,32}$/
  */
 export function checkName(name: string): void {
   if (!NAME.test(name)) {
-    throw new DpsError('INVALID_ARGUMENT', `'${name.slice(0, 80)}' can't be the name of a user`, {
-      hint: 'use up to 64 small letters, digits and . _ @ + -, for example: mira',
+    throw new DpsError('INVALID_ARGUMENT', `'${name.slice(0, 80)}' is not a valid user name`, {
+      hint: 'use up to 64 lowercase letters, digits and . _ @ + -, for example: mira',
     })
   }
   if (!RESERVED.includes(name)) return
@@ -69,7 +69,7 @@ export function checkName(name: string): void {
  */
 export function checkPaths(paths: readonly string[], readOnlyPaths: readonly string[] = []): void {
   if (paths.length === 0 || paths.length > PATHS_MAX) {
-    throw new DpsError('INVALID_ARGUMENT', `1 to ${PATHS_MAX} folders are possible`)
+    throw new DpsError('INVALID_ARGUMENT', `specify between 1 and ${PATHS_MAX} folders`)
   }
   for (const path of paths) {
     const names = path.split('/').slice(1)
@@ -77,13 +77,15 @@ export function checkPaths(paths: readonly string[], readOnlyPaths: readonly str
       path === '/' ||
       (path.startsWith('/') && names.every((name) => name !== '' && name !== '.' && name !== '..'))
     if (isPlain && Buffer.byteLength(path) <= TARGET_BYTES_MAX) continue
-    throw new DpsError('INVALID_ARGUMENT', `'${path.slice(0, 200)}' is not the path of a folder`, {
-      hint: "begin it with '/', for example: /photos",
+    throw new DpsError('INVALID_ARGUMENT', `'${path.slice(0, 200)}' is not a valid folder path`, {
+      hint: "start it with '/', for example: /photos",
     })
   }
   if (Buffer.byteLength([...paths, ...readOnlyPaths].join('')) <= PATHS_BYTES_MAX) return
-  const message = `the paths of all folders together can have at most ${PATHS_BYTES_MAX} bytes`
-  throw new DpsError('INVALID_ARGUMENT', message, { hint: 'name a folder above them instead' })
+  const message = `the combined length of the folder paths can't exceed ${PATHS_BYTES_MAX} bytes`
+  throw new DpsError('INVALID_ARGUMENT', message, {
+    hint: 'specify a common parent folder instead',
+  })
 }
 
 /**
@@ -92,7 +94,7 @@ export function checkPaths(paths: readonly string[], readOnlyPaths: readonly str
  */
 export function checkLabel(label: string): void {
   if (Buffer.byteLength(label) <= LABEL_BYTES_MAX) return
-  throw new DpsError('INVALID_ARGUMENT', `a name has at most ${LABEL_BYTES_MAX} bytes`)
+  throw new DpsError('INVALID_ARGUMENT', `a name can be at most ${LABEL_BYTES_MAX} bytes long`)
 }
 
 /**
@@ -104,7 +106,7 @@ export function checkLabel(label: string): void {
  */
 export function checkDeviceName(name: string): void {
   if (/^[A-Za-z0-9][\w.-]{0,62}$/.test(name)) return
-  throw new DpsError('INVALID_ARGUMENT', `'${name.slice(0, 80)}' can't be the name of a device`, {
+  throw new DpsError('INVALID_ARGUMENT', `'${name.slice(0, 80)}' is not a valid device name`, {
     hint: 'use up to 63 letters, digits and . _ -, for example: miras-laptop',
   })
 }
@@ -115,7 +117,7 @@ export function checkDeviceName(name: string): void {
  */
 export function checkLifetime(ttlMs: number): void {
   if (ttlMs <= TOKEN_TTL_MS_MAX) return
-  throw new DpsError('INVALID_ARGUMENT', 'a token is valid for at most 100 years')
+  throw new DpsError('INVALID_ARGUMENT', 'a token can be valid for at most 100 years')
 }
 
 /**
@@ -123,7 +125,7 @@ export function checkLifetime(ttlMs: number): void {
  * @throws INVALID_ARGUMENT unless it consists of 8 to 32 lowercase letters and digits
  */
 export function checkTokenId(id: string): void {
-  if (!TOKEN_ID.test(id)) throw new DpsError('INVALID_ARGUMENT', 'invalid id of a token')
+  if (!TOKEN_ID.test(id)) throw new DpsError('INVALID_ARGUMENT', 'invalid token id')
 }
 
 /**
@@ -139,7 +141,7 @@ export function checkPassword({ salt, hash, log2N, r, p }: PasswordHash): void {
     r === 8 &&
     p >= 1 &&
     p <= 4
-  if (!isValid) throw new DpsError('INVALID_ARGUMENT', 'invalid hash of a password')
+  if (!isValid) throw new DpsError('INVALID_ARGUMENT', 'invalid password hash')
 }
 
 /**

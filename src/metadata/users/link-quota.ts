@@ -34,7 +34,7 @@ export function checkLinkRoom(link: Counted, sizeBytes: number): void {
   const isTooLarge = limitBytes > 0 && usedBytes + sizeBytes > limitBytes
   if (!isTooLarge && (limitFiles === 0 || usedFiles < limitFiles)) return
   const message = isTooLarge
-    ? 'this link has no room for a file of this size'
+    ? "this file would exceed the link's upload limit"
     : `this link allows no more than ${plural(limitFiles, 'file')}`
   throw new DpsError('RESOURCE_EXHAUSTED', message, {
     hint: 'ask the person who gave you the link to raise its limit',

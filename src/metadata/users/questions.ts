@@ -66,7 +66,7 @@ export function hasQuestionExpired({ atMs }: QuestionRecord, nowMs: number): boo
 
 /** Returns the NOT_FOUND error for a question that is no longer open. */
 export function noQuestion(): DpsError {
-  return new DpsError('NOT_FOUND', 'this question was answered or has changed meanwhile')
+  return new DpsError('NOT_FOUND', 'this question has already been answered, or it has changed')
 }
 
 /**
@@ -113,7 +113,10 @@ const askQuestion = defineCommand({
   request: wire.AskQuestion,
   check: ({ question, changes: { places } }) => {
     if (places.length === 0 || !places.every(({ path }) => isInScope([question.path], path)))
-      throw new DpsError('INVALID_ARGUMENT', 'a question must list changes, and only in its folder')
+      throw new DpsError(
+        'INVALID_ARGUMENT',
+        'a question must list at least one change, and all changes must be inside its folder',
+      )
   },
   audit: null,
   apply: ({ view, timeMs }, { question, changes }) => {
@@ -145,15 +148,22 @@ const answerQuestion = defineCommand({
   apply: ({ view, timeMs, caller, rights }, { user, id, choice }) => {
     // Neither a stolen laptop nor a token that it created may approve deletions.
     if (caller !== undefined && caller.kind !== 'user') {
-      throw new DpsError('PERMISSION_DENIED', 'only a person can answer, not a device or a token', {
-        hint: 'log in to the web app, and open Devices',
-      })
+      throw new DpsError(
+        'PERMISSION_DENIED',
+        'only a logged-in user can answer, not a device or a token',
+        {
+          hint: 'log in to the web app and open Devices',
+        },
+      )
     }
     const question = findQuestion(view, user, id)
     if (question === undefined || question.choice) throw noQuestion()
     const writable = rights && new WriteScope(rights)
     if (writable && !readQuestionedChanges(view, id).places.every(({ path }) => writable.has(path)))
-      throw new DpsError('PERMISSION_DENIED', 'you may not change all of these files')
+      throw new DpsError(
+        'PERMISSION_DENIED',
+        "you don't have permission to change some of these files",
+      )
     putQuestion(view, user, { ...question, choice, atMs: timeMs })
     return {}
   },

@@ -39,11 +39,17 @@ const NAMES: Readonly<Record<Credential['kind'], string>> = {
 export function checkedRights(state: Getter, caller: Caller, nowMs: number): CallerRights {
   const rights = rightsOf(state, caller, nowMs)
   if (rights === undefined) {
-    throw new DpsError('UNAUTHENTICATED', `not saved: your ${NAMES[caller.kind]} has ended`)
+    throw new DpsError(
+      'UNAUTHENTICATED',
+      `not saved: your ${NAMES[caller.kind]} has expired or was revoked`,
+    )
   }
   const { role, ...folders } = rights
   if (lower(role, NEEDED_ROLES[caller.needs]) !== NEEDED_ROLES[caller.needs]) {
-    throw new DpsError('PERMISSION_DENIED', `not saved: you may no longer ${caller.needs}`)
+    throw new DpsError(
+      'PERMISSION_DENIED',
+      `not saved: you no longer have ${caller.needs} permission`,
+    )
   }
   const author = authorOf(state, caller)
   const actor = actorOf(state, caller)
@@ -92,7 +98,7 @@ export function authorOf(state: Getter, caller: Credential | undefined): string 
  */
 export function authorName(state: Getter, author: string): string {
   const [kind, id = ''] = author.split(' ')
-  if (kind === 'user') return 'the account of a user'
+  if (kind === 'user') return 'a user account'
   if (kind === 'device') return `device ${readToken(state, id)?.label ?? id}`
   return readNode(state, author)?.name || author
 }

@@ -22,7 +22,8 @@ const createS3Key = defineCommand({
   }),
   apply: ({ view, timeMs, proposer }, { id, ...record }) => {
     const key = s3KeyKey(id)
-    if (view.get(key) !== undefined) throw new DpsError('ALREADY_EXISTS', `the key ${id} exists`)
+    if (view.get(key) !== undefined)
+      throw new DpsError('ALREADY_EXISTS', `the key ${id} already exists`)
     const user = record.user && readUser(view, record.user)
     if (record.user && !user) throw noUser(record.user)
     const origin = { createdAtMs: timeMs, issuer: proposer?.peerId ?? '' }

@@ -61,7 +61,7 @@ export function checkStarsFit(stars: readonly Star[]): void {
   if (starsFit(stars)) return
   throw new DpsError(
     'RESOURCE_EXHAUSTED',
-    `you can have ${STARS_MAX} stars, or fewer with very long names`,
+    `you can star at most ${STARS_MAX} items, or fewer if their names are very long`,
     { hint: 'remove some stars first' },
   )
 }
@@ -81,8 +81,8 @@ export const setStars = defineCommand({
     if (person === undefined) {
       throw new DpsError(
         'FAILED_PRECONDITION',
-        'stars belong to people, and this token has no user',
-        { hint: 'log in, or use a token of a user' },
+        "only users can have stars, and this token doesn't belong to a user",
+        { hint: "log in, or use a user's token" },
       )
     }
     const byId = new Map(readStars(view, person).map((star) => [star.id, star]))

@@ -42,12 +42,12 @@ const NAME = /^[a-z0-9][a-z0-9._-]{0,31}$/
 export function checkNewVault(state: Getter, name: string): void {
   const vaults = listVaults(state)
   if (!NAME.test(name)) {
-    throw new DpsError('INVALID_ARGUMENT', `'${name}' can't be the name of a vault`, {
-      hint: 'use up to 32 small letters, digits, dots and hyphens, for example: offsite',
+    throw new DpsError('INVALID_ARGUMENT', `'${name}' is not a valid vault name`, {
+      hint: 'use up to 32 lowercase letters, digits, dots and hyphens, for example: offsite',
     })
   }
   if (vaults.some((each) => each.name === name)) {
-    throw new DpsError('ALREADY_EXISTS', `there is a vault '${name}' already`, {
+    throw new DpsError('ALREADY_EXISTS', `the vault '${name}' already exists`, {
       hint: `change it with: dps-node vault set ${name}`,
     })
   }
@@ -319,7 +319,7 @@ function versionFor(state: VaultState | undefined): number {
 }
 
 function changedMeanwhile(): DpsError {
-  return new DpsError('ABORTED', 'the vault has got other settings or another writer meanwhile', {
+  return new DpsError('ABORTED', "the vault's settings or its writer changed in the meantime", {
     hint: 'try again',
   })
 }

@@ -80,14 +80,14 @@ export function checkOverflow(state: Getter, vault: Pick<VaultRecord, 'name' | '
   if (!vault.settings.isOverflow) return
   const { name = vault.name } = overflowVaultOf(state) ?? {}
   if (name !== vault.name) {
-    throw new DpsError('FAILED_PRECONDITION', `the vault '${name}' is the overflow already`, {
-      hint: `a drive has only one. To end that: dps-node vault set ${name} --no-overflow`,
+    throw new DpsError('FAILED_PRECONDITION', `'${name}' is already the overflow vault`, {
+      hint: `a drive can have only one; turn it off first: dps-node vault set ${name} --no-overflow`,
     })
   }
   checkExcludesNothing(vault)
   if (vault.settings.paths.includes('/')) return
-  throw new DpsError('FAILED_PRECONDITION', 'the overflow must be a vault for all folders', {
-    hint: 'choose all with: --path /',
+  throw new DpsError('FAILED_PRECONDITION', 'the overflow vault must cover all folders', {
+    hint: 'include all folders with: --path /',
   })
 }
 
@@ -102,8 +102,8 @@ export function checkTakesColdFiles({
 }: Pick<VaultRecord, 'name' | 'settings'>): void {
   checkExcludesNothing({ name, settings })
   if (settings.paths.includes('/')) return
-  throw new DpsError('FAILED_PRECONDITION', 'a vault for cold files must be one for all folders', {
-    hint: `choose all with: dps-node vault set ${name} --path /`,
+  throw new DpsError('FAILED_PRECONDITION', 'a vault for cold files must cover all folders', {
+    hint: `include all folders with: dps-node vault set ${name} --path /`,
   })
 }
 

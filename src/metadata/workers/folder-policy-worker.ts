@@ -21,7 +21,7 @@ const SHARE = 0.5
 export function folderPolicyWorker(components: LeaderWorkerComponents): PacedWorker {
   return leaderWorker(components, (signal) => look({ signal }), {
     name: 'folder-policies',
-    task: 'change policies',
+    task: 'apply folder policies',
     wakeOn: [PREFIX.changedFolders],
     share: SHARE,
   })

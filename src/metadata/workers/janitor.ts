@@ -61,7 +61,7 @@ export function namespaceJanitor(components: LeaderWorkerComponents & VersionExp
       async (signal) => ((await versionExpiry.step({ signal })) ? 0 : INTERVAL_MS),
       {
         name: 'version-expiry',
-        task: 'drop old past versions',
+        task: 'drop expired versions',
         everyMs: INTERVAL_MS,
         retryMinMs: 1_000,
         share: PRUNE_SHARE,
@@ -90,7 +90,7 @@ export function namespaceJanitor(components: LeaderWorkerComponents & VersionExp
         if (names.length > 0) continue
         log.error(
           { component: 'metadata', directory: directoryId, left },
-          'a removed folder has fewer entries than its record says',
+          'a removed folder has fewer entries than its record indicates',
         )
         break
       }

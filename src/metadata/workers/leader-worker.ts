@@ -39,7 +39,7 @@ export function leaderWorker(
   return new PacedWorker(components, stepOfLeader, {
     ...(everyMs !== undefined && { delayMs: everyMs, retryMinMs: everyMs }),
     ...init,
-    onError: (err) => log.debug({ worker: init.name, err }, `could not ${task}; trying again`),
+    onError: (err) => log.debug({ worker: init.name, err }, `could not ${task}; retrying`),
     follow(worker) {
       const ends = follow?.(worker) ?? []
       if (everyMs === undefined) ends.push(metadata.onChange(() => worker.wake()))

@@ -290,13 +290,17 @@ export class CallClient implements Part {
       stream = await this.#components.streams.openStream(peerId, protocol, { signal })
     } catch (error) {
       if (signal.aborted) {
-        throw new DpsError('UNAVAILABLE', `peer ${peerId} did not answer in ${openTimeoutMs} ms`, {
-          cause: error,
-        })
+        throw new DpsError(
+          'UNAVAILABLE',
+          `peer ${peerId} did not respond within ${openTimeoutMs} ms`,
+          {
+            cause: error,
+          },
+        )
       }
       const known = toDpsError(error)
       if (known.code !== 'INTERNAL' && known.code !== 'CANCELLED') throw known
-      throw new DpsError('UNAVAILABLE', `peer ${peerId} cannot be reached: ${known.message}`, {
+      throw new DpsError('UNAVAILABLE', `peer ${peerId} is unreachable: ${known.message}`, {
         cause: error,
       })
     }
@@ -329,10 +333,10 @@ export class CallClient implements Part {
    */
   #checkHeader(peer: PeerState, header: CallHeader, bodyBytes: number): 'drop' | 'keep' | BodySink {
     if (header.kind === 'request' || header.kind === 'cancel') {
-      throw new DpsError('INVALID_ARGUMENT', `a server sent a frame of kind ${header.kind}`)
+      throw new DpsError('INVALID_ARGUMENT', `unexpected ${header.kind} frame from a server`)
     }
     if (header.callId >= peer.nextCallId) {
-      throw new DpsError('INVALID_ARGUMENT', 'a reply to an unknown call')
+      throw new DpsError('INVALID_ARGUMENT', 'received a response to an unknown call')
     }
     const call = peer.calls.get(header.callId)
     // The call was abandoned, and its response crossed with our cancellation.
@@ -352,7 +356,7 @@ export class CallClient implements Part {
     if (error instanceof PeerViolationError) {
       this.#components.log.warn(
         { component: 'calls', peer: peerId, protocol: this.#init.protocol, err: error },
-        'closed the stream of a peer that broke the protocol',
+        'closed the stream of a peer that violated the protocol',
       )
     }
     if (peer.link === link) peer.link = undefined

@@ -102,7 +102,7 @@ export function decodeCallHeader(bytes: Uint8Array): CallHeader {
     throw new DpsError('INVALID_ARGUMENT', 'call: the header is not a protobuf message', { cause })
   }
   const { callId } = wire
-  if (callId < 1 || !Number.isSafeInteger(callId)) throw bad('a call without an id')
+  if (callId < 1 || !Number.isSafeInteger(callId)) throw bad('missing or invalid call id')
   switch (wire.kind) {
     case CALL_KIND.request:
       return request(wire)
@@ -113,15 +113,15 @@ export function decodeCallHeader(bytes: Uint8Array): CallHeader {
     case CALL_KIND.error:
       return { kind: 'error', callId, error: remoteError(wire) }
     default:
-      throw bad(`a frame of unknown kind ${wire.kind}`)
+      throw bad(`unknown frame kind ${wire.kind}`)
   }
 }
 
 function request(wire: FrameHeader): RequestHeader {
   if (wire.method.length === 0 || wire.method.length > METHOD_CHARS_MAX) {
-    throw bad(`a method name of ${wire.method.length} characters`)
+    throw bad(`invalid method name length of ${wire.method.length} characters`)
   }
-  if (wire.timeoutMs < 1) throw bad('a request without a deadline')
+  if (wire.timeoutMs < 1) throw bad('the request has no deadline')
   return {
     kind: 'request',
     callId: wire.callId,

@@ -105,7 +105,9 @@ export class PeerLink {
     if (!this.reader.midFrame || receivedBytes !== this.#lastSeen.received) {
       this.#lastSeen = { received: receivedBytes, sinceMs: nowMs }
     } else if (nowMs - this.#lastSeen.sinceMs >= stallTimeoutMs) {
-      this.abort(new DpsError('UNAVAILABLE', `peer ${this.peer} stopped in the middle of a frame`))
+      this.abort(
+        new DpsError('UNAVAILABLE', `peer ${this.peer} stopped sending in the middle of a frame`),
+      )
     }
   }
 
@@ -121,7 +123,8 @@ export class PeerLink {
     this.#closed = true
     const stream = this.#stream
     const timer = setTimeout(
-      () => stream.abort(new DpsError('UNAVAILABLE', 'the peer did not close its side')),
+      () =>
+        stream.abort(new DpsError('UNAVAILABLE', 'the peer did not close its side of the stream')),
       CLOSE_TIMEOUT_MS,
     )
     timer.unref()

@@ -16,12 +16,12 @@ export function callMetrics(
   if (metrics === undefined) return () => {}
   const total = metrics.counter({
     name: 'dps_network_calls_total',
-    help: 'Calls that ended, by side, protocol, method and outcome.',
+    help: 'Completed calls, by side, protocol, method and outcome.',
     labelNames: ['side', 'protocol', 'method', 'code'],
   })
   const seconds = metrics.histogram({
     name: 'dps_network_call_seconds',
-    help: 'How long calls took, by side, protocol and method.',
+    help: 'Call duration in seconds, by side, protocol and method.',
     labelNames: ['side', 'protocol', 'method'],
   })
   const known = new Map<string, (elapsedMs: number) => void>()

@@ -72,7 +72,7 @@ export class PendingPeerCall {
     if (bodyBytes > (kind === 'reply' ? replyBytesMax : 0)) {
       throw new DpsError(
         'INVALID_ARGUMENT',
-        `${method}: a reply of ${bodyBytes} bytes; at most ${replyBytesMax} are allowed`,
+        `${method}: a response of ${bodyBytes} bytes exceeds the limit of ${replyBytesMax}`,
       )
     }
   }

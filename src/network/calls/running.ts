@@ -37,7 +37,7 @@ export class RunningCall {
     this.#init = init
     this.#deadlineMs = performance.now() + header.timeoutMs
     this.#timer = setTimeout(
-      () => this.cancel(new DpsError('DEADLINE_EXCEEDED', 'the deadline of the call has passed')),
+      () => this.cancel(new DpsError('DEADLINE_EXCEEDED', 'the call timed out')),
       header.timeoutMs,
     )
     this.#timer.unref()
@@ -107,7 +107,7 @@ export class RunningCall {
     if (error.code === 'INTERNAL') {
       this.#init.log.error({ component: 'calls', ...fields, err: thrown }, 'a call failed')
     } else {
-      this.#init.log.debug({ component: 'calls', ...fields, err: thrown }, 'a call was refused')
+      this.#init.log.debug({ component: 'calls', ...fields, err: thrown }, 'a call was rejected')
     }
     if (this.#endIfAbandoned()) return
     // The details of an internal error are logged here and not sent to the peer.
@@ -143,9 +143,9 @@ export class RunningCall {
     if (log.isLevelEnabled('debug')) {
       const duration_ms = Math.round(performance.now() - this.#beganMs)
       const fields = { component: 'calls', ...this.#logFields(), code, duration_ms }
-      log.debug(fields, 'a call was answered')
+      log.debug(fields, 'a call completed')
       for (const trace_id of this.#header.otherTraceIds ?? []) {
-        log.debug({ ...fields, trace_id }, 'a shared call was answered')
+        log.debug({ ...fields, trace_id }, 'a shared call completed')
       }
     }
     this.#init.onDone(code)

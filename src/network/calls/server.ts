@@ -147,7 +147,7 @@ export class CallServer implements Part {
     const peer = this.#peer(peerId)
     if (this.#stopped || peer.links.size >= this.#init.maxStreamsPerPeer) {
       stream.abort(new DpsError('RESOURCE_EXHAUSTED', 'too many streams'))
-      this.#countOffence(peerId, peer, 'it opens too many streams')
+      this.#countOffence(peerId, peer, 'it opened too many streams')
       return
     }
     const link = new PeerLink(stream, {
@@ -181,11 +181,11 @@ export class CallServer implements Part {
   ): 'keep' | 'drop' {
     if (header.kind !== 'request') {
       if (header.kind !== 'cancel') {
-        throw new DpsError('INVALID_ARGUMENT', `a client sent a frame of kind ${header.kind}`)
+        throw new DpsError('INVALID_ARGUMENT', `unexpected ${header.kind} frame from a client`)
       }
-      if (bodyBytes > 0) throw new DpsError('INVALID_ARGUMENT', 'a cancel with a body')
+      if (bodyBytes > 0) throw new DpsError('INVALID_ARGUMENT', 'a cancel frame has a body')
       if (header.callId > state.lastCallId) {
-        throw new DpsError('INVALID_ARGUMENT', 'a cancel for an unknown call')
+        throw new DpsError('INVALID_ARGUMENT', 'received a cancel frame for an unknown call')
       }
       return 'keep'
     }
@@ -266,7 +266,7 @@ export class CallServer implements Part {
     if (error instanceof PeerViolationError) {
       this.#components.log.warn(
         { component: 'calls', peer: peerId, protocol: this.#init.protocol, err: error },
-        'closed the stream of a peer that broke the protocol',
+        'closed the stream of a peer that violated the protocol',
       )
       this.#countOffence(peerId, peer, error.message)
     }

@@ -122,7 +122,7 @@ export class PeerViolationError extends DpsError {
   readonly peer: string
 
   constructor(peer: string, what: string, options?: DpsErrorOptions) {
-    super('UNAVAILABLE', `peer ${peer} broke the protocol: ${what}`, options)
+    super('UNAVAILABLE', `peer ${peer} violated the protocol: ${what}`, options)
     this.name = 'PeerViolationError'
     this.peer = peer
   }

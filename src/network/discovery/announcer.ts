@@ -155,7 +155,7 @@ export class Announcer {
     const sent = await sendRecords(open, records, options)
     if (sent.error !== undefined) {
       const fields = { peer: peerId, err: sent.error, acknowledged: sent.acknowledged }
-      this.#log.debug(fields, 'records could not be sent')
+      this.#log.debug(fields, 'could not send provider records')
     }
     return sent.acknowledged
   }

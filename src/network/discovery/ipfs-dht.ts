@@ -102,11 +102,11 @@ export class IpfsDht {
       const results = await Promise.all(nearest.map((peer) => this.#send(peer, record, signal)))
       const confirmed = results.filter(({ acknowledged }) => acknowledged > 0).length
       if (confirmed > 0) return confirmed
-      throw new DpsError('UNAVAILABLE', 'no peer in the DHT of IPFS has accepted the record', {
+      throw new DpsError('UNAVAILABLE', 'no peer in the IPFS DHT accepted the record', {
         cause: results[0]?.error,
       })
     }
-    return withDeadline(ANNOUNCE_TIMEOUT_MS, 'the DHT of IPFS', announce, options)
+    return withDeadline(ANNOUNCE_TIMEOUT_MS, 'the IPFS DHT', announce, options)
   }
 
   /** Stops the client's libp2p host and closes its connections. */
@@ -128,6 +128,6 @@ function publicAddrs(addrs: readonly string[]): Multiaddr[] {
     .filter((addr) => !isPrivate(addr))
   if (found.length > 0) return found
   throw new DpsError('FAILED_PRECONDITION', 'this node has no public address', {
-    hint: 'name the address that leads to it from outside: dps-node config set network.announce /dns4/nas.example.org/tcp/4101',
+    hint: 'set the address at which it can be reached from the internet: dps-node config set network.announce /dns4/nas.example.org/tcp/4101',
   })
 }

@@ -126,7 +126,7 @@ class AckReader {
       while (this.count < count) {
         signal?.throwIfAborted()
         if (this.#failure !== undefined) throw this.#failure
-        if (isLate) throw new DpsError('DEADLINE_EXCEEDED', `no answer in ${timeoutMs} ms`)
+        if (isLate) throw new DpsError('DEADLINE_EXCEEDED', `no response within ${timeoutMs} ms`)
         await new Promise<void>((resolve) => {
           this.#wake = resolve
         })
@@ -143,7 +143,7 @@ class AckReader {
       const length = readLength(this.#rest)
       if (length === undefined) break
       if (length.value > ANSWER_BYTES_MAX) {
-        this.#fail(new DpsError('UNAVAILABLE', 'the peer does not speak kad'))
+        this.#fail(new DpsError('UNAVAILABLE', 'the peer does not support the DHT protocol'))
         return
       }
       const end = length.bytes + length.value

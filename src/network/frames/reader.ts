@@ -244,10 +244,12 @@ export class FrameReader<H> {
     const bodyBytes = view.getUint32(4)
     const { headerBytesMax, bodyBytesMax } = this.#init
     if (headerBytes === 0 || headerBytes > headerBytesMax) {
-      throw brokenFrame(`a header of ${headerBytes} bytes; at most ${headerBytesMax}`)
+      throw brokenFrame(
+        `invalid header size of ${headerBytes} bytes; the limit is ${headerBytesMax}`,
+      )
     }
     if (bodyBytes > bodyBytesMax) {
-      throw brokenFrame(`a body of ${bodyBytes} bytes; at most ${bodyBytesMax}`)
+      throw brokenFrame(`a body of ${bodyBytes} bytes exceeds the limit of ${bodyBytesMax}`)
     }
     this.#headerBytes = headerBytes
     this.#bodyBytes = bodyBytes
@@ -315,7 +317,7 @@ export class FrameReader<H> {
     if (!this.#ended || this.#done || this.#parsing) return
     if (this.#isOnHold && !this.#isInFrame && this.#buffered > 0) return
     if (this.midFrame) {
-      this.#fail(brokenFrame('the stream ended inside a frame'))
+      this.#fail(brokenFrame('the stream ended in the middle of a frame'))
       return
     }
     this.#done = true

@@ -128,7 +128,8 @@ export class AddressRace {
     }
     if (this.#running.size > 0 || this.#lookups > 0) return
     if (this.#errors.size > 0) this.#fail(mostInformative([...this.#errors.values()]))
-    else this.#fail(this.#lookupError ?? new DpsError('UNAVAILABLE', 'it has no address'))
+    else
+      this.#fail(this.#lookupError ?? new DpsError('UNAVAILABLE', 'the peer has no known address'))
   }
 
   /**
@@ -149,7 +150,7 @@ export class AddressRace {
 
   async #attempt(key: string, addr: Multiaddr): Promise<void> {
     const controller = new AbortController()
-    const late = () => controller.abort(new DOMException('no answer in time', 'TimeoutError'))
+    const late = () => controller.abort(new DOMException('timed out', 'TimeoutError'))
     const timeout = setTimeout(late, this.#attemptMs)
     const attempt = { controller, timeout, startedMs: performance.now(), isInHandshake: false }
     this.#running.set(key, attempt)

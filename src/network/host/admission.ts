@@ -148,7 +148,7 @@ export class ConnectionAdmission {
   #begin(connection: MultiaddrConnection, key: string): void {
     if (this.#pending.size >= this.#maxPendingInbound) {
       const most = largestGroup([...this.#pending], ([, key]) => key)
-      most[0]?.[0].abort(new DpsError('RESOURCE_EXHAUSTED', 'too many handshakes at once'))
+      most[0]?.[0].abort(new DpsError('RESOURCE_EXHAUSTED', 'too many concurrent handshakes'))
     }
     this.#pending.set(connection, key)
     connection.addEventListener('close', () => this.#pending.delete(connection), { once: true })

@@ -49,7 +49,7 @@ export function swarmDht(
 }
 
 function notAdmitted(): DpsError {
-  return new DpsError('PERMISSION_DENIED', 'only members of the cluster take part in this DHT')
+  return new DpsError('PERMISSION_DENIED', 'only cluster members can use this DHT')
 }
 
 async function refuseValue(): Promise<never> {

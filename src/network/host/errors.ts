@@ -15,15 +15,15 @@ const CODE_OF_NAME: Record<string, ErrorCode> = {
 const REASON_OF_ERRNO: Record<string, string> = {
   ECONNREFUSED: 'connection refused',
   ECONNRESET: 'connection reset',
-  EHOSTUNREACH: 'no route to the host',
+  EHOSTUNREACH: 'no route to host',
   ENETUNREACH: 'network unreachable',
-  ETIMEDOUT: 'no answer',
+  ETIMEDOUT: 'connection timed out',
 }
 
 const REASON_OF_NAME: Record<string, string> = {
   NoValidAddressesError: 'its address is unknown',
   NotFoundError: 'its address is unknown',
-  UnsupportedProtocolError: 'it does not speak the protocol',
+  UnsupportedProtocolError: 'it does not support the protocol',
   UnexpectedEOFError: 'it closed the connection',
   EncryptionFailedError: 'the encryption handshake failed',
 }
@@ -69,7 +69,7 @@ function isTimeout(thrown: unknown): boolean {
 }
 
 function reasonOf(thrown: unknown, code: ErrorCode): string {
-  if (code === 'DEADLINE_EXCEEDED') return 'no answer in time'
+  if (code === 'DEADLINE_EXCEEDED') return 'timed out'
   // libp2p rejects some writes with the event that ended the stream.
   if (thrown instanceof Event) return 'it closed the connection'
   if (!(thrown instanceof Error)) return String(thrown)
@@ -78,7 +78,7 @@ function reasonOf(thrown: unknown, code: ErrorCode): string {
     thrown.name === 'UnexpectedPeerError' ||
     /identity key .* does not match/.test(thrown.message)
   ) {
-    return 'another peer answers at this address'
+    return 'a different peer responded at this address'
   }
   const errno = (thrown as NodeJS.ErrnoException).code
   return (
@@ -93,7 +93,7 @@ const LISTEN_REASONS: [RegExp, (addr: string) => DpsErrorParts][] = [
     /EADDRINUSE|already in use/,
     (addr) => ({
       message: `port ${portOf(addr)} is in use (${addr})`,
-      hint: 'stop the program that uses it, or choose another port with --listen (0 picks a free one); for a second node on this machine, add both --listen /ip4/0.0.0.0/tcp/4102 --api 127.0.0.1:4182',
+      hint: 'stop the program that is using it, or choose another port with --listen (0 picks a free one); for a second node on this machine, add both --listen /ip4/0.0.0.0/tcp/4102 --api 127.0.0.1:4182',
     }),
   ],
   [
@@ -107,7 +107,7 @@ const LISTEN_REASONS: [RegExp, (addr: string) => DpsErrorParts][] = [
     /EADDRNOTAVAIL|assign requested address/,
     (addr) => ({
       message: `this machine does not have the address ${addr}`,
-      hint: 'listen on /ip4/0.0.0.0/tcp/4101 for all addresses',
+      hint: 'to listen on all addresses, use /ip4/0.0.0.0/tcp/4101',
     }),
   ],
 ]

@@ -30,7 +30,7 @@ export interface LoadIdentityOptions extends AbortOptions {
 }
 
 export const LOST_IDENTITY_HINT =
-  'restore the key from a backup. Without one, read docs/how-to/recovery.md, and save the files with: dps-node salvage --help'
+  'restore the key from a backup. If you have none, read docs/how-to/recovery.md and recover your files with: dps-node salvage --help'
 
 /**
  * Maximum size of a key file, in bytes. No libp2p key type needs more, so a larger file can't be a

@@ -32,7 +32,7 @@ export function limitMessages(stream: Stream, bytesMax: number): void {
       if (length > bytesMax || scale > 2 ** 35) {
         event.stopImmediatePropagation()
         stream.removeEventListener('message', onMessage)
-        stream.abort(new DpsError('ABORTED', `a message of more than ${bytesMax} bytes`))
+        stream.abort(new DpsError('ABORTED', `a message exceeds the limit of ${bytesMax} bytes`))
         return
       }
       if (byte < 0x80) {

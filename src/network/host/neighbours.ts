@@ -86,7 +86,7 @@ export class Neighbours {
     const heard = [...this.#heard.values()]
     const error = heard.find((neighbour) => neighbour.error !== undefined)?.error
     const count = heard.length === 1 ? '1 peer' : `${heard.length || 'no'} peers`
-    return `mDNS on ${this.#discovery.describe()}: ${count} answered${error ? ` (${error})` : ''}`
+    return `mDNS on ${this.#discovery.describe()}: ${count} responded${error ? ` (${error})` : ''}`
   }
 
   /** Returns a health warning if mDNS fails on every interface. */
@@ -94,7 +94,7 @@ export class Neighbours {
     if (!this.#discovery.isBroken) return []
     const message = `this node cannot search the local network for peers: ${this.#discovery.describe()}`
     const hint =
-      'allow UDP port 5353 and restart the node, or turn the search off: dps-node config set network.mdns false'
+      'allow UDP port 5353 and restart the node, or turn off local discovery: dps-node config set network.mdns false'
     return [{ message, hint }]
   }
 

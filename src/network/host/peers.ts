@@ -117,13 +117,13 @@ export function matchPeer(
     throw new DpsError(
       'INVALID_ARGUMENT',
       `${prefixOrName} matches several peers: ${list.sort().join(', ')}`,
-      { hint: 'give a longer part of the peer id' },
+      { hint: 'use a longer prefix of the peer id' },
     )
   }
   if (!long) {
     throw new DpsError(
       'INVALID_ARGUMENT',
-      `no known peer is called ${prefixOrName}; a part of a peer id needs at least 6 characters`,
+      `no known peer is named ${prefixOrName}; a peer id prefix needs at least 6 characters`,
     )
   }
   throw new DpsError('NOT_FOUND', `no known peer matches ${prefixOrName}`, {
@@ -147,7 +147,7 @@ export async function roundTrip(
   const echo = await bytes.read({ bytes: PING_BYTES, ...options })
   const latencyMs = clock.monotonicMs() - startMs
   if (Buffer.compare(echo.subarray(), sent) !== 0) {
-    throw new DpsError('UNAVAILABLE', 'the peer returned a wrong echo')
+    throw new DpsError('UNAVAILABLE', 'the ping response does not match the request')
   }
   return latencyMs
 }

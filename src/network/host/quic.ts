@@ -49,7 +49,7 @@ export async function loadTransports(
     return { listen, announce, quic: withCurrentAddresses(transport) }
   } catch (cause) {
     const cure = process.platform === 'win32' ? ' (it needs the Visual C++ runtime)' : ''
-    const problem = `QUIC is not available: its compiled module for ${process.platform}-${process.arch} is missing or does not load${cure}`
+    const problem = `QUIC is not available: its native module for ${process.platform}-${process.arch} is missing or failed to load${cure}`
     const tcp = listen.filter((addr) => !isQuic(addr))
     if (tcp.length === 0) {
       const hint = 'listen on TCP with: --listen /ip4/0.0.0.0/tcp/4101'

@@ -170,8 +170,8 @@ export class Redialler {
     const state = this.#states.get(key)
     if (state === undefined) return undefined
     if (this.#isConnected(state.target)) return `connected to ${key}`
-    if (state.isSuspended) return `${key} was disconnected by a command`
-    return state.error ?? `${key} has not answered yet`
+    if (state.isSuspended) return `${key} was disconnected manually`
+    return state.error ?? `${key} has not responded yet`
   }
 
   /** Checks whether the peer is a bootstrap peer or one that the user explicitly connected to. */

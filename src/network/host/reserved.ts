@@ -113,7 +113,7 @@ export class ReservedConnections {
         else if (free === undefined || signal.aborted || isRefusal(error)) throw error
       }
     }
-    throw new DpsError('UNAVAILABLE', `no connection to ${peerId} can be shared`)
+    throw new DpsError('UNAVAILABLE', `could not get a shared connection to ${peerId}`)
   }
 
   /**
@@ -159,7 +159,7 @@ export class ReservedConnections {
         throw error
       }
     }
-    throw new DpsError('UNAVAILABLE', `no connection to ${peerId} could be reserved`)
+    throw new DpsError('UNAVAILABLE', `could not reserve a connection to ${peerId}`)
   }
 
   async #dialAnew(peerId: string, addrs: readonly string[], signal: AbortSignal) {

@@ -21,7 +21,7 @@ export function describeSearch({ mdns, bootstrap, known }: SearchOutcomes): stri
   return [
     mdns ?? 'mDNS is off',
     bootstrap.length > 0 ? `bootstrap: ${listOf(bootstrap)}` : 'no bootstrap address is set',
-    known.length > 0 ? `known peers: ${listOf(known)}` : 'no peers are known from earlier',
+    known.length > 0 ? `known peers: ${listOf(known)}` : 'no previously known peers',
   ].join('; ')
 }
 

@@ -30,7 +30,8 @@ export function boundedSignal(
     unhook.push(() => parent.removeEventListener('abort', onAbort))
   }
   // libp2p and `toDpsError` recognise a timeout by this name.
-  const late = () => controller.abort(new DOMException(`no answer in ${ms} ms`, 'TimeoutError'))
+  const late = () =>
+    controller.abort(new DOMException(`no response within ${ms} ms`, 'TimeoutError'))
   const timer = setTimeout(late, ms)
   const done = () => {
     clearTimeout(timer)

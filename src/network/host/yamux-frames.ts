@@ -72,7 +72,7 @@ export class FrameChecker {
     if (this.#header[TYPE_AT] !== DATA) return
     const length = this.#header.readUInt32BE(LENGTH_AT)
     if (length > this.#frameBytesMax) {
-      const limit = `${this.#frameBytesMax} are allowed`
+      const limit = `the limit is ${this.#frameBytesMax}`
       throw new DpsError('INVALID_ARGUMENT', `a yamux frame declares ${length} bytes; ${limit}`)
     }
     this.#bodyBytesLeft = length

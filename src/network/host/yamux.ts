@@ -168,7 +168,7 @@ class Inbox {
     const { frames, bytes } = this.#checker.read(this.#waiting, framesPerTurn - this.#handled)
     this.#unread = this.#connection.writableNeedsDrain ? this.#unread + frames : 0
     if (this.#unread > framesUnreadMax) {
-      const offence = `the peer sent ${this.#unread} yamux frames and read no answer`
+      const offence = `the peer sent ${this.#unread} yamux frames without reading any responses`
       throw new DpsError('INVALID_ARGUMENT', offence)
     }
     this.#handled += frames

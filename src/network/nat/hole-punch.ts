@@ -91,7 +91,7 @@ export class HolePuncher {
   answer(stream: Stream, existing: Connection, stop: AbortSignal): Promise<Connection> {
     return this.#attempt(stream, stop, async (signal) => {
       if (!this.#isMember(existing.remotePeer.toString())) {
-        throw new DpsError('PERMISSION_DENIED', 'only members may ask for hole punching')
+        throw new DpsError('PERMISSION_DENIED', 'only cluster members may request hole punching')
       }
       const messages = lpStream(stream, MESSAGE_LIMIT)
       const addrs = decodePunch(PUNCH_TYPE.connect, await messages.read({ signal }))
@@ -154,7 +154,7 @@ export class HolePuncher {
       .map((connection) => this.#seenAs.get(connection))
       .find((seen) => seen !== undefined)
     if (ip === undefined) {
-      throw new DpsError('UNAVAILABLE', 'no member sees this node at a public address')
+      throw new DpsError('UNAVAILABLE', 'no cluster member has seen a public address for this node')
     }
     return multiaddr(`/ip4/${ip}/tcp/${await freePort()}`)
   }

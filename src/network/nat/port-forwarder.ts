@@ -86,7 +86,7 @@ export class PortForwarder {
   async #renew(signal: AbortSignal): Promise<number> {
     const listeners = this.#parts.listenAddrs().flatMap(privateListenerOf)
     if (listeners.length === 0) {
-      this.#report([], 'not asked, because this node listens in no private network')
+      this.#report([], 'not used, because this node is not listening on a private network')
       return RENEW_MS
     }
     this.#router ??= await UpnpRouter.find([...new Set(listeners.map(({ ip }) => ip))], signal)
@@ -126,7 +126,7 @@ export class PortForwarder {
         return externalPort
       }
     }
-    throw new DpsError('FAILED_PRECONDITION', `the router refuses to forward port ${first}`)
+    throw new DpsError('FAILED_PRECONDITION', `the router refused to forward port ${first}`)
   }
 
   #report(addrs: string[], summary: string): void {

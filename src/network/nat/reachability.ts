@@ -119,7 +119,7 @@ export class Reachability {
       const { peerId, addr, status } = answer
       const reachable = status === DIAL_STATUS.ok
       const name = members.names().get(peerId) || peerId
-      const verb = reachable ? 'has connected' : 'could not connect'
+      const verb = reachable ? 'connected' : 'could not connect'
       const where = addr === undefined ? 'this node' : withoutPeer(addr)
       this.#finding = { reachable, detail: `${name} ${verb} to ${where}` }
       if (reachable !== before.reachable) {

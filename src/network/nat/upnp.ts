@@ -51,7 +51,7 @@ export class UpnpRouter {
     try {
       return await Promise.any(localIps.map((ip) => UpnpRouter.#findFrom(ip, search.signal)))
     } catch (cause) {
-      throw new DpsError('UNAVAILABLE', 'no router answers UPnP', { cause })
+      throw new DpsError('UNAVAILABLE', 'no router responded to UPnP', { cause })
     } finally {
       search.abort()
       search.dispose()
@@ -75,7 +75,7 @@ export class UpnpRouter {
       }
       if (routers[0] !== undefined) return routers[0]
     }
-    throw new DpsError('UNAVAILABLE', `no router answers in the network of ${localIp}`)
+    throw new DpsError('UNAVAILABLE', `no router responded on the network of ${localIp}`)
   }
 
   /** Returns the router's external IPv4 address, or an empty string if it has none. */
@@ -103,7 +103,7 @@ export class UpnpRouter {
     const code = textOf('errorCode', answer)
     if (code === PORT_IS_TAKEN) return false
     if (code === ONLY_PERMANENT_LEASES && leaseSeconds > 0) return this.add(mapping, 0, signal)
-    const problem = `the router refuses to forward port ${mapping.externalPort} (UPnP error ${Number(code)})`
+    const problem = `the router refused to forward port ${mapping.externalPort} (UPnP error ${Number(code)})`
     throw new DpsError('FAILED_PRECONDITION', problem)
   }
 
@@ -126,7 +126,7 @@ export class UpnpRouter {
     try {
       return await fetchXml(this.#controlUrl, this.localIp, signal, soap)
     } catch (cause) {
-      const problem = `the router at ${this.#controlUrl.hostname} does not answer`
+      const problem = `the router at ${this.#controlUrl.hostname} is not responding`
       throw new DpsError('UNAVAILABLE', problem, { cause })
     }
   }
@@ -193,7 +193,7 @@ async function fetchXml(
     for await (const piece of response.setEncoding('utf8')) {
       text += piece
       if (text.length > ANSWER_BYTES_MAX)
-        throw new DpsError('UNAVAILABLE', 'the answer is too long')
+        throw new DpsError('UNAVAILABLE', "the router's response is too large")
     }
     // Many routers don't escape their names.
     return await parseXmlTree(text, { isLenient: true })

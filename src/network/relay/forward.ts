@@ -25,7 +25,8 @@ function forward(from: Stream, to: Stream, isAllowed: () => boolean): void {
   to.addEventListener('idle', onDrained)
   from.addEventListener('message', ({ data }) => {
     if (to.writeStatus !== 'writable') return
-    if (!isAllowed()) return to.abort(new DpsError('PERMISSION_DENIED', 'no longer a member'))
+    if (!isAllowed())
+      return to.abort(new DpsError('PERMISSION_DENIED', 'the peer is no longer a cluster member'))
     to.send(data)
     if (to.writeBufferLength >= WAITING_BYTES_MAX && from.readStatus === 'readable') from.pause()
   })

@@ -147,7 +147,7 @@ export class MemberRelay {
       if (accepted === undefined) return await refuse(RELAY_STATUS.connectionFailed)
       await messages.write(encodeHopStatus(RELAY_STATUS.ok), { signal })
       joinStreams(messages.unwrap(), accepted, isAllowed)
-      this.#parts.log.debug({ peer: source, target }, 'passes on a connection to a member')
+      this.#parts.log.debug({ peer: source, target }, 'relaying a connection to a member')
     } catch (error) {
       onward?.abort(errorOf(error))
       stream.abort(errorOf(error))
@@ -243,7 +243,7 @@ export async function dialThrough(
     await messages.write(encodeHopConnect(peerId), { signal })
     const status = decodeHopStatus(await messages.read({ signal }))
     if (status !== RELAY_STATUS.ok) {
-      throw new DpsError('UNAVAILABLE', `the relay refuses with status ${status}`)
+      throw new DpsError('UNAVAILABLE', `the relay refused the connection with status ${status}`)
     }
     const relayed = relayedOver(messages.unwrap(), relay, peerId)
     return await upgrader.upgradeOutbound(relayed, { signal })

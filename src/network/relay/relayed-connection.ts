@@ -36,7 +36,7 @@ export class RelayedConnection extends AbstractMultiaddrConnection {
 
   /** Resets the connection by aborting the relay stream. */
   sendReset(): void {
-    this.#stream.abort(new DpsError('CANCELLED', 'the relayed connection was ended'))
+    this.#stream.abort(new DpsError('CANCELLED', 'the relayed connection was reset'))
   }
 
   /** Pauses reading from the relay stream, which applies backpressure to the peer. */

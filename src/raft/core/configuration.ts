@@ -53,7 +53,7 @@ export function configurationOf(
   }
   const both = configuration.learners.find((id) => configuration.voters.includes(id))
   if (both !== undefined) {
-    throw new DpsError('INVALID_ARGUMENT', `${both} is listed as a voter and as a learner`)
+    throw new DpsError('INVALID_ARGUMENT', `${both} is listed as both a voter and a learner`)
   }
   return configuration
 }

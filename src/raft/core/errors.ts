@@ -13,7 +13,7 @@ export class NotLeaderError extends DpsError {
       'UNAVAILABLE',
       leader === undefined ? 'no leader is known' : `the leader is ${leader}`,
       leader === undefined
-        ? { hint: 'wait until a leader is elected; this needs a majority of the voters online' }
+        ? { hint: 'wait for a leader to be elected; a majority of the voters must be online' }
         : {},
     )
     this.leader = leader

@@ -103,7 +103,7 @@ export function propose(state: RaftState, commands: readonly Uint8Array[]): Prop
   if (uncommittedBytes > 0 && uncommittedBytes + bytes > uncommittedBytesMax) {
     const waiting = `${uncommittedBytes} B are not committed yet`
     throw new DpsError('RESOURCE_EXHAUSTED', `too many changes are waiting: ${waiting}`, {
-      hint: 'retry later; a majority of the voters is slow or offline',
+      hint: 'retry later; a majority of the voters are slow or offline',
     })
   }
   append(state, entries)

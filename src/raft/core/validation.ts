@@ -24,7 +24,7 @@ const TERM_JUMP_MAX = 2 ** 32
  */
 export function defectOf(state: RaftState, message: Message): string | undefined {
   const { from, term } = message
-  if (from === state.id) return 'it has this node as its sender'
+  if (from === state.id) return 'it claims to come from this node'
   if (term > Math.min(NUMBER_MAX, state.term + TERM_JUMP_MAX)) return `term ${term} is too high`
   if (message.type === 'snapshot' && message.snapshot.index > NUMBER_MAX) {
     return `index ${message.snapshot.index} is too high`
@@ -47,13 +47,14 @@ export function defectOfChanges(
   const kept = log.unappliedConfigurations.filter(({ index }) => index < entries[first]!.index)
   const changes = [...kept, ...entries.slice(first)].filter((entry) => entry.kind === 'config')
   if ((changes.at(-2)?.index ?? 0) > Math.max(commit, log.committed)) {
-    return 'it starts a change of members before the previous one is committed'
+    return 'it starts a membership change before the previous one is committed'
   }
   let { configuration } = tracker
   try {
     for (const { change } of changes) configuration = changeConfiguration(configuration, change)
   } catch (error) {
-    if (error instanceof DpsError) return `it has an impossible change of members: ${error.message}`
+    if (error instanceof DpsError)
+      return `it contains an invalid membership change: ${error.message}`
     throw error
   }
   return undefined

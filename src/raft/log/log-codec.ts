@@ -103,7 +103,7 @@ export function decodePack(key: Uint8Array, value: Uint8Array): Pack {
     const prevTerm = readUint64(body, 1)
     const commit = readUint64(body, 9)
     const entries = decodeEntries(body.subarray(PACK_HEADER_BYTES), first, prevTerm)
-    if (entries.length === 0) throw damaged('it has no entries')
+    if (entries.length === 0) throw damaged('it contains no entries')
     return { prevTerm, commit, entries }
   })
 }
@@ -197,7 +197,7 @@ function bodyOf(key: Uint8Array, value: Uint8Array, bytesMin: number): Buffer {
   if (end < bytesMin) throw damaged('it is too short')
   const buffer = Buffer.from(value.buffer, value.byteOffset, value.byteLength)
   const body = buffer.subarray(0, end)
-  if (buffer.readUInt32BE(end) !== crcOf(key, body)) throw damaged('its checksum is wrong')
+  if (buffer.readUInt32BE(end) !== crcOf(key, body)) throw damaged('checksum mismatch')
   if (body[0] !== LOG_VERSION) throw newer(`version ${body[0]}`)
   return body
 }
@@ -219,7 +219,7 @@ function parsed<T>(parse: () => T): T {
 }
 
 function damaged(why: string): DpsError {
-  return new DpsError('DATA_LOSS', `a record of the Raft log is corrupt: ${why}`)
+  return new DpsError('DATA_LOSS', `a record in the Raft log is corrupt: ${why}`)
 }
 
 function newer(what: string): DpsError {

@@ -213,7 +213,7 @@ export function decodePromises(slot: Buffer): { sequence: number; promises: Prom
   if (slot[4] !== VERSION) {
     throw new DpsError(
       'FAILED_PRECONDITION',
-      `the Raft promises file has the unknown version ${slot[4]}`,
+      `the Raft promises file has an unknown version: ${slot[4]}`,
       {
         hint: 'use the dps-node version that wrote it, or a newer one',
       },

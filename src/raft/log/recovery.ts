@@ -51,7 +51,8 @@ export function trustedOf(found: Found, boot: Configuration): Trusted | undefine
   const empty = packs.length === 0 && found.hardState === 'missing' && found.snapshot === 'missing'
   if (empty && promises === undefined && damage.length === 0) return undefined
   const losses = [...damage]
-  if (promises?.damaged) losses.push('data that was found damaged at an earlier, interrupted start')
+  if (promises?.damaged)
+    losses.push('data that was found to be corrupt during an earlier, interrupted start')
   const { term, vote, damaged, ...hardState } = hardStateOf(found, losses)
   const snapshot = snapshotOf(found, boot, losses)
   const base = snapshot.meta
@@ -61,7 +62,7 @@ export function trustedOf(found: Found, boot: Configuration): Trusted | undefine
   const commit = run.reduce((max, { pack }) => Math.max(max, pack!.commit), hardState.commit)
   if (last.term > term) {
     throw lost(
-      `the log has entries of term ${last.term}, but the last known vote is of term ${term}`,
+      `the log has entries from term ${last.term}, but the last known vote is from term ${term}`,
     )
   }
   if (commit > last.index) losses.push(`the committed entries ${last.index + 1} to ${commit}`)
@@ -86,8 +87,8 @@ export function trustedOf(found: Found, boot: Configuration): Trusted | undefine
  */
 function hardStateOf({ hardState, promises }: Found, losses: string[]): StoredHardState {
   if (typeof hardState === 'string') {
-    if (promises === undefined) throw lost(`the record of term and vote is ${hardState}`)
-    losses.push(`the record of term and vote (${hardState})`)
+    if (promises === undefined) throw lost(`the term and vote record is ${hardState}`)
+    losses.push(`the term and vote record (${hardState})`)
     return { term: promises.term, vote: promises.vote, commit: 0, damaged: true }
   }
   if (promises === undefined) return hardState
@@ -187,6 +188,6 @@ function checkKept(
 
 function lost(why: string): DpsError {
   return new DpsError('DATA_LOSS', `the record of this node's votes is corrupt: ${why}`, {
-    hint: 'remove this node from the cluster and let it join again',
+    hint: 'remove this node from the cluster, then add it again',
   })
 }

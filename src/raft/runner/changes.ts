@@ -30,7 +30,7 @@ export class Changes {
       try {
         listener()
       } catch (error) {
-        this.#logger.error({ err: error }, 'a listener for changes of the replica threw an error')
+        this.#logger.error({ err: error }, 'a replica change listener threw an error')
       }
     }
   }

@@ -85,7 +85,7 @@ export class SnapshotReceiver {
       return
     }
     if (install === undefined || install !== this.#begun) {
-      throw new DpsError('ABORTED', 'the snapshot was replaced or never received: send it again')
+      throw new DpsError('ABORTED', 'the snapshot was superseded or never received: send it again')
     }
     if (this.#adopting !== undefined) throw busy()
     this.#begun = undefined

@@ -29,7 +29,7 @@ export function runnerMetrics(
   const save = metrics
     .histogram({
       name: 'dps_raft_save_seconds',
-      help: 'Time to write a batch of the log to disk.',
+      help: 'Time to write a batch of log entries to disk.',
       buckets: DISK_SECONDS,
     })
     .labels()
@@ -50,7 +50,7 @@ export function runnerMetrics(
   })
   const installs = metrics.counter({
     name: 'dps_raft_snapshots_installed_total',
-    help: 'Number of snapshots from a leader that replaced the state of this replica.',
+    help: 'Number of snapshots from a leader that this replica has installed.',
   })
   return {
     saved: (ms) => save.observe(ms / 1000),

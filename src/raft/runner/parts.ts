@@ -60,9 +60,13 @@ export function partsOf(
     ask: (context) => askForRead(raft, context),
     appliedIndex: () => machine.appliedIndex,
     timedOut: () =>
-      new DpsError('UNAVAILABLE', 'no majority of the voters confirmed the read in time', {
-        hint: 'wait until a leader is elected; this needs a majority of the voters online',
-      }),
+      new DpsError(
+        'UNAVAILABLE',
+        'the read was not confirmed by a majority of the voters in time',
+        {
+          hint: 'wait for a leader to be elected; a majority of the voters must be online',
+        },
+      ),
   })
   const sender = new SnapshotSender(
     { machine, transport, timers, random, logger },

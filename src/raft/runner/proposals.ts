@@ -18,9 +18,9 @@ interface Waiting extends Proposed {
  * be. Retrying it in the same client session is safe.
  */
 export function outcomeUnknown(why: string, cause?: unknown): DpsError {
-  return new DpsError('UNAVAILABLE', `${why}: it is unknown whether the change was made`, {
+  return new DpsError('UNAVAILABLE', `${why}: the change may or may not have been applied`, {
     cause,
-    hint: 'retry in the same session: the change is made only once',
+    hint: 'retry in the same session; the change will be applied only once',
   })
 }
 
@@ -62,7 +62,10 @@ export class Proposals {
       if (waiting.term === term) waiting.resolve({ index, term, result: results[at] })
       else
         waiting.reject(
-          new DpsError('UNAVAILABLE', 'the change was not made: another leader was elected'),
+          new DpsError(
+            'UNAVAILABLE',
+            'the change was not applied, because another leader was elected',
+          ),
         )
     }
     // Drop the settled prefix once it is more than half of the list, so that the list stays within

@@ -178,7 +178,7 @@ export class RaftRunner implements Part {
       applied: (entries, results) => proposals.applied(entries, results),
       adopted: (index) => {
         this.#metrics.installed()
-        proposals.abandonThrough(index, () => outcomeUnknown('a snapshot replaced the log'))
+        proposals.abandonThrough(index, () => outcomeUnknown('the log was replaced by a snapshot'))
         parts.reads.applied()
       },
       failed: (error) => this.#fail(error),
@@ -207,12 +207,12 @@ export class RaftRunner implements Part {
     const failed = this.#state === 'failed'
     this.#state = 'stopped'
     const { log, machine, transport } = this.#components
-    const stopped = () => new DpsError('UNAVAILABLE', 'the replica stops')
+    const stopped = () => new DpsError('UNAVAILABLE', 'the replica is stopping')
     this.#stopParts(parts, stopped())
     await closeAll([
       () => (failed ? undefined : transport.stop()),
       () => parts.driver.idle(),
-      () => this.#proposals.abandonAbove(0, () => outcomeUnknown('the replica stops')),
+      () => this.#proposals.abandonAbove(0, () => outcomeUnknown('the replica is stopping')),
       () => parts.reads.abandon(stopped),
       () => machine.close(),
       () => log.close(),
@@ -237,7 +237,7 @@ export class RaftRunner implements Part {
     if (raft.role !== 'leader' || driver.diskStalledMs < stuckDiskMs) return
     const target = this.#isLive ? this.#successor() : undefined
     if (target === undefined || raft.status().transferee !== undefined) return
-    this.#components.logger.warn({ target }, 'the disk does not respond: handing over')
+    this.#components.logger.warn({ target }, 'the disk is not responding: transferring leadership')
     this.#passToCore(() => raft.transferLeader(target))
   }
 
@@ -251,7 +251,11 @@ export class RaftRunner implements Part {
     raft.transferLeader(target)
     driver.wake()
     const moved = await this.#changes.until(() => raft.role !== 'leader', timeoutMs)
-    if (!moved) this.#components.logger.warn({ target }, 'stopping before another member leads')
+    if (!moved)
+      this.#components.logger.warn(
+        { target },
+        'stopping before the leadership transfer has completed',
+      )
   }
 
   /**
@@ -312,7 +316,7 @@ export class RaftRunner implements Part {
     const { raft, driver } = this.#running()
     if (driver.backlogged) {
       throw new DpsError('RESOURCE_EXHAUSTED', 'too many changes are waiting to be applied', {
-        hint: 'retry later; the disk of this node is slow',
+        hint: 'retry later; the disk on this node is slow',
       })
     }
     const proposed = this.#callCore(() => append(raft))
@@ -459,7 +463,7 @@ export class RaftRunner implements Part {
     const { clock, logger } = this.#components
     if (clock.monotonicMs() - this.#warnedMs < WARN_EVERY_MS) return
     this.#warnedMs = clock.monotonicMs()
-    logger.warn({ peer: from, type }, `ignored a message of a member: ${defect}`)
+    logger.warn({ peer: from, type }, `ignored an invalid message from a member: ${defect}`)
   }
 
   get #isLive(): boolean {
@@ -476,7 +480,7 @@ export class RaftRunner implements Part {
     if (failure === undefined) return new DpsError('UNAVAILABLE', 'this replica is not running')
     return new DpsError('UNAVAILABLE', `this replica has failed: ${failure.message}`, {
       cause: failure,
-      hint: 'check the status of this node, or ask another member',
+      hint: 'check the status of this node, or try another member',
     })
   }
 
@@ -548,8 +552,11 @@ export class RaftRunner implements Part {
     if (same && seen.configuration === configuration && !isSetBack && !hasDiverged) return
     this.#seen = { role, term, leader, configuration, setBacks, diverged }
     const { logger } = this.#components
-    if (isSetBack) logger.warn('this node was set back to an earlier state: it catches up now')
-    if (hasDiverged) logger.error('the majority has another past: this node has stepped aside')
+    if (isSetBack) logger.warn('this node was rolled back to an earlier state and is catching up')
+    if (hasDiverged)
+      logger.error(
+        "this node's history has diverged from the majority's, so it has stopped participating",
+      )
     ticker.wake()
     if (seen !== undefined && seen.leader !== leader) this.#metrics.leaderChanged()
     if (!same) {

@@ -19,7 +19,7 @@ export class MismatchError extends DpsError {
 
   constructor(behind: 'log' | 'state', what: string) {
     super('DATA_LOSS', `raft: ${what}`, {
-      hint: 'remove this node from the cluster and let it join again',
+      hint: 'remove this node from the cluster, then add it again',
     })
     this.behind = behind
   }

@@ -76,7 +76,7 @@ export class Incoming {
   /** Aborts all inbound streams and stops accepting new ones. */
   stop(): void {
     this.#receiver = undefined
-    const error = new DpsError('UNAVAILABLE', 'this replica stops')
+    const error = new DpsError('UNAVAILABLE', 'this replica is stopping')
     for (const incoming of [...this.#withoutHello, ...this.#byMember.values()])
       this.#end(incoming, error)
   }
@@ -98,13 +98,16 @@ export class Incoming {
    */
   accept(stream: Stream, peerId: string): void {
     if (this.#receiver === undefined || this.#withoutHello.size >= WITHOUT_HELLO_MAX) {
-      stream.abort(new DpsError('UNAVAILABLE', 'this node accepts no Raft stream now'))
+      stream.abort(new DpsError('UNAVAILABLE', 'this node is not accepting Raft streams right now'))
       return
     }
     const writer = new FrameWriter(stream)
     const incoming: MemberStream = { stream, peerId, writer, hello: undefined, timer: undefined }
     const late = () =>
-      this.#end(incoming, new DpsError('DEADLINE_EXCEEDED', 'the member sent no hello in time'))
+      this.#end(
+        incoming,
+        new DpsError('DEADLINE_EXCEEDED', "timed out waiting for the member's hello"),
+      )
     incoming.timer = setTimeout(late, HELLO_MS)
     incoming.timer.unref()
     this.#withoutHello.add(incoming)

@@ -112,7 +112,7 @@ export class Libp2pTransport implements Transport {
     }
     const dropped = metrics?.counter({
       name: 'dps_raft_dropped_messages_total',
-      help: 'Messages to members that were dropped, because there was no connection or the queue was full.',
+      help: 'Number of messages to members that were dropped because there was no connection or the queue was full.',
     })
     this.#dropped = () => dropped?.inc()
     const check = (peerId: string, hello: Hello) => this.#check(peerId, hello)
@@ -222,7 +222,10 @@ export class Libp2pTransport implements Transport {
     }
     if (to !== id) throw new DpsError('FAILED_PRECONDITION', `this node is ${id}, not ${to}`)
     if (peerOf(from) !== peerId) {
-      throw new DpsError('PERMISSION_DENIED', `peer ${peerId} must not send messages for ${from}`)
+      throw new DpsError(
+        'PERMISSION_DENIED',
+        `peer ${peerId} is not allowed to send messages as ${from}`,
+      )
     }
     if (!this.#knows(from))
       throw new DpsError('PERMISSION_DENIED', `${from} is not a member of this cluster`)
@@ -279,7 +282,7 @@ export class Libp2pTransport implements Transport {
   #measure(metrics: Metrics | undefined): void {
     metrics?.gauge({
       name: 'dps_raft_members_connected',
-      help: 'Members with a working Raft connection.',
+      help: 'Number of members with a working Raft connection.',
       collect: (gauge) => {
         const links = [...this.links().values()]
         gauge.set(links.filter(({ connected }) => connected).length)

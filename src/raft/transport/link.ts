@@ -318,13 +318,13 @@ export class MemberLink {
   async #onPingTimeout(open: Open, number: number): Promise<void> {
     await this.#components.timers.settle()
     if (open !== this.#open || !open.waitsForPong || open.pingNumber !== number) return
-    this.#lost(open, new DpsError('UNAVAILABLE', 'the member does not answer'), true)
+    this.#lost(open, new DpsError('UNAVAILABLE', 'the member is not responding'), true)
   }
 
   #onRefusal(open: Open, error: DpsError): void {
     const { to } = this.#hello
     if (this.#refusal !== error.message) {
-      this.#components.log.warn({ err: error }, `${to} refuses messages from this node`)
+      this.#components.log.warn({ err: error }, `${to} is rejecting messages from this node`)
     }
     this.#refusal = error.message
     if (error.code === 'ALREADY_EXISTS') this.#components.onCloned()
@@ -372,5 +372,5 @@ export class MemberLink {
 }
 
 function stopped(): DpsError {
-  return new DpsError('UNAVAILABLE', 'this replica stops')
+  return new DpsError('UNAVAILABLE', 'this replica is stopping')
 }

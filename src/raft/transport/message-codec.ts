@@ -220,7 +220,7 @@ export function decodeFrame(bytes: Uint8Array): Frame {
   )
   switch (wire.kind) {
     case FRAME_KIND.message:
-      if (wire.message === undefined) throw invalid('a message frame without a message')
+      if (wire.message === undefined) throw invalid('the message frame contains no message')
       return { kind: 'message', message: wire.message }
     case FRAME_KIND.ping:
       return { kind: 'ping', number: wire.number }
@@ -262,7 +262,7 @@ export function messageFrom(wire: WireMessage, body: Uint8Array, { from, to }: H
   const numbers = [wire.term, wire.index, wire.logTerm, wire.prevIndex, wire.commit, wire.round]
   for (const number of [...numbers, wire.commitTerm, wire.hintIndex, wire.hintTerm]) {
     if (!Number.isSafeInteger(number) || number < 0)
-      throw invalid(`a number out of range: ${number}`)
+      throw invalid(`a number is out of range: ${number}`)
   }
   if (body.byteLength > 0 && wire.type !== MESSAGE_TYPE.append)
     throw invalid('only appends may have a body')
@@ -345,7 +345,7 @@ function contextFrom({ context }: WireMessage): string {
 }
 
 function snapshotFrom({ snapshot, term: of }: WireMessage) {
-  if (snapshot?.configuration === undefined) throw invalid('a snapshot without a configuration')
+  if (snapshot?.configuration === undefined) throw invalid('the snapshot has no configuration')
   const { index, term } = snapshot
   if (!Number.isSafeInteger(index) || index < 1 || !Number.isSafeInteger(term) || term < 1) {
     throw invalid(`invalid snapshot index ${index} or term ${term}`)
@@ -375,7 +375,7 @@ export function decodeBegin(bytes: Uint8Array): { hello: Hello; message: Snapsho
   )
   const hello = helloFrom(wire.hello)
   if (wire.message === undefined)
-    throw invalid('the start of a snapshot transfer without a message')
+    throw invalid('the start of a snapshot transfer contains no message')
   const message = messageFrom(wire.message, new Uint8Array(0), hello)
   if (message.type !== 'snapshot')
     throw invalid(`a snapshot transfer starts with a message of type ${message.type}`)

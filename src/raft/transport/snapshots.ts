@@ -156,7 +156,7 @@ export class SnapshotCalls {
       const known = toDpsError(error)
       this.#components.log.info(
         { peer: peerOf(message.to), err: known },
-        'the transfer of a snapshot was interrupted',
+        'a snapshot transfer was interrupted',
       )
       return INTERRUPTIONS.has(known.code) ? 'interrupted' : 'failed'
     }
@@ -241,7 +241,7 @@ export class SnapshotCalls {
     const bytes = call.body.subarray()
     if (crc32c(bytes) !== piece.crc32c) {
       transfer.ended = true
-      throw new DpsError('DATA_LOSS', `the checksum of piece ${piece.number} is wrong`)
+      throw new DpsError('DATA_LOSS', `checksum mismatch in snapshot piece ${piece.number}`)
     }
     transfer.turn = transfer.turn.then(() => {
       if (transfer.ended) throw aborted('the transfer has ended')
@@ -268,7 +268,7 @@ export class SnapshotCalls {
   }
 
   get #running(): Receiver {
-    if (this.#receiver === undefined) throw new DpsError('UNAVAILABLE', 'this replica stops')
+    if (this.#receiver === undefined) throw new DpsError('UNAVAILABLE', 'this replica is stopping')
     return this.#receiver
   }
 

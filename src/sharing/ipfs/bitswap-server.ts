@@ -101,7 +101,7 @@ export class BitswapServer implements Part {
       }
     } catch (err) {
       // Reading also throws when the peer closes the stream normally.
-      log.debug({ err, peer: peerId }, 'a stream of Bitswap has ended')
+      log.debug({ err, peer: peerId }, 'Bitswap stream closed')
     }
     for (const ended of [stream, replies?.unwrap()]) {
       await ended?.close({ signal }).catch((error) => ended.abort(error))

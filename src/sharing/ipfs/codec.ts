@@ -29,7 +29,7 @@ export interface BlockReply {
 }
 
 const decode = (bytes: Uint8ArrayList) =>
-  decodeMessage('a message of Bitswap', () => BitswapMessage.decode(bytes))
+  decodeMessage('a Bitswap message', () => BitswapMessage.decode(bytes))
 
 /**
  * Decodes the wantlist of a Bitswap message, skipping cancellations and entries with malformed

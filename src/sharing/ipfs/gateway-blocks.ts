@@ -74,12 +74,12 @@ export class GatewayBlocks implements BlockSource {
     const response = await fetch(address, { headers, signal }).catch((cause) => {
       // The error from `fetch` only says "fetch failed". The actual reason is in its cause.
       const { message } = toDpsError(cause.cause ?? cause)
-      throw new DpsError('UNAVAILABLE', `${gateway} can't be reached: ${message}`, { cause })
+      throw new DpsError('UNAVAILABLE', `${gateway} is unreachable: ${message}`, { cause })
     })
     if (response.ok) return response
     await response.body?.cancel()
     const code = response.status === 404 ? 'NOT_FOUND' : 'UNAVAILABLE'
-    throw new DpsError(code, `${gateway} answered HTTP ${response.status} for ${cid}`)
+    throw new DpsError(code, `${gateway} returned HTTP ${response.status} for ${cid}`)
   }
 }
 

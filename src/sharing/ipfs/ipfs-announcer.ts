@@ -48,7 +48,7 @@ export function ipfsAnnouncer(components: IpfsAnnouncerComponents): PacedWorker 
     retryMaxMs: HOUR_MS,
     onError: (error) => {
       const { message, hint } = toDpsError(error)
-      log.warn({ hint }, `could not announce in the DHT of IPFS: ${message}`)
+      log.warn({ hint }, `could not announce to the IPFS DHT: ${message}`)
     },
   })
   components.contents.onPublish(() => worker.wake())
@@ -88,6 +88,6 @@ export function ipfsAnnouncer(components: IpfsAnnouncerComponents): PacedWorker 
   async function announce(dht: Dht, root: CID, signal: AbortSignal): Promise<void> {
     const peers = await dht.announce(root.multihash.bytes, { signal })
     dueMs.set(`${root}`, components.clock.monotonicMs() + RENEW_MS)
-    log.info({ peers }, `announced ${root} in the DHT of IPFS`)
+    log.info({ peers }, `announced ${root} to the IPFS DHT`)
   }
 }

@@ -103,7 +103,7 @@ export class IpfsContents {
     const load: LoadManifest = async (wanted) => {
       const found = await store.get(digestOf(wanted), options)
       if (found !== undefined) return found.bytes
-      throw new DpsError('NOT_FOUND', `${formatCid(wanted)} is not stored here`)
+      throw new DpsError('NOT_FOUND', `${formatCid(wanted)} is not stored on this node`)
     }
     const save = ({ cid, bytes }: UnixfsBlock) => table.put(digestHex(digestOf(cid)), bytes)
     const file = (cid: CID) => unixfsFile(fileChunks(cid, load, options), save)
@@ -180,7 +180,8 @@ export class IpfsContents {
    */
   async load(cid: CID, options: AbortOptions = {}): Promise<Uint8Array> {
     const bytes = await this.block(cid, options)
-    if (bytes === undefined) throw new DpsError('NOT_FOUND', `${cid} is not offered by this node`)
+    if (bytes === undefined)
+      throw new DpsError('NOT_FOUND', `${cid} is not available from this node`)
     verifyChunk(cid, bytes)
     return bytes
   }

@@ -83,7 +83,7 @@ export class IpfsReader {
     const { code, digest } = cid.multihash
     if (code === HASH_IDENTITY) return digest
     if (code !== CODE_SHA256) {
-      const message = `the block ${cid} has the hash 0x${code.toString(16)}, which can't be verified here`
+      const message = `the block ${cid} can't be verified: hash function 0x${code.toString(16)} is not supported`
       throw new DpsError('UNIMPLEMENTED', message)
     }
     // IPFS nodes don't send the empty block.

@@ -69,7 +69,7 @@ const ROW_OVERHEAD_BYTES = 64
  * docs/decisions/0134-few-flushes-of-hashed-keys.md.
  */
 const UNFLUSHED_BYTES_PER_CHUNK = 8
-const REBUILD_HINT = 'try again: the node rebuilds the index from the chunks'
+const REBUILD_HINT = 'try again; the node rebuilds the index automatically from the stored chunks'
 /** Number of bytes of index tables to verify at startup and in each scrub step. */
 const SCRUB_STEP_BYTES = 4 * 2 ** 20
 const LIST_BATCH = 1000

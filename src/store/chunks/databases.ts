@@ -271,7 +271,7 @@ export class Databases {
     const cause = error ?? this.#log.failure
     if (cause === undefined || this.#closed || this.#failure !== undefined) return
     this.#failure = cause
-    this.#components.log.error({ err: cause }, 'the disk failed: the store closes and opens again')
+    this.#components.log.error({ err: cause }, 'disk error; the chunk store will be reopened')
   }
 
   /**
@@ -287,9 +287,9 @@ export class Databases {
     const cause = this.#failure
     if (cause instanceof ReadOnlyError) return cause
     if (cause instanceof DpsError && cause.code === 'RESOURCE_EXHAUSTED') return cause
-    return new DpsError('UNAVAILABLE', 'the chunk store failed and is not open again yet', {
+    return new DpsError('UNAVAILABLE', 'the chunk store failed and has not been reopened yet', {
       cause,
-      hint: `check the disk of ${this.#path}, then try again`,
+      hint: `check the disk holding ${this.#path}, then try again`,
     })
   }
 
@@ -311,7 +311,7 @@ export class Databases {
     // If the disk is gone, opening would create new databases on whatever disk the folder is on
     // now.
     if ((await diskIdOf(this.#path)) !== this.#marker) {
-      throw new DpsError('UNAVAILABLE', `the disk of ${this.#path} is missing`)
+      throw new DpsError('UNAVAILABLE', `the disk holding ${this.#path} is missing`)
     }
     // Don't close the databases of a read-only disk, because it stays readable only while they are
     // open.
@@ -328,7 +328,7 @@ export class Databases {
     await this.#components.reopened()
     this.#opened = true
     this.#failure = undefined
-    log.warn('the store is open again')
+    log.warn('reopened the chunk store')
   }
 
   async #openBoth(nextSequence: number): Promise<void> {
@@ -476,7 +476,7 @@ export class Databases {
     found += await this.#indexRecords({ from: this.#checkpoint })
     const part = this.#state(this.nextSequence)
     if (found > 0) {
-      this.#components.log.info({ records: found }, 'added records to the index again')
+      this.#components.log.info({ records: found }, 'recovered index entries from the chunk log')
       await this.#index.checkpoint(part)
     } else {
       await this.#index.save(part)
@@ -508,7 +508,7 @@ export class Databases {
       // The caller indexes everything after the checkpoint.
       if (!wasDamaged && (known.has(volume.first) || volume.first >= this.#checkpoint)) continue
       if (this.#init.repair && !(await exists(volume.path))) {
-        this.#components.log.warn({ path: volume.path }, 'giving up a missing volume')
+        this.#components.log.warn({ path: volume.path }, 'giving up on a missing volume')
         await this.#forgetRecords(range)
         await volumes.giveUp(volume)
       }

@@ -280,7 +280,7 @@ export class LevelChunkStore implements ChunkStore, Part {
     const damage = toErase.map((place) => log.volumes.of(place)?.damage).find(Boolean)
     if (damage !== undefined)
       return new DpsError('DATA_LOSS', damage.message, { hint: REPAIR_HINT })
-    const waiting = `${log.volumes.path} is not rewritten yet`
+    const waiting = `${log.volumes.path} has not been rewritten yet`
     return this.#reclaimProblem ?? new DpsError('UNAVAILABLE', waiting)
   }
 
@@ -399,7 +399,10 @@ export class LevelChunkStore implements ChunkStore, Part {
     let bytes = 0
     for (const { bytes: each } of chunks) {
       if (each.length > MAX_CHUNK_BYTES) {
-        throw new DpsError('INVALID_ARGUMENT', `chunk of ${each.length} bytes is larger than 4 MiB`)
+        throw new DpsError(
+          'INVALID_ARGUMENT',
+          `chunk of ${each.length} bytes exceeds the 4 MiB limit`,
+        )
       }
       bytes += each.length
     }
@@ -727,7 +730,10 @@ export class LevelChunkStore implements ChunkStore, Part {
       this.#space.noteReclaim()
       await this.#space.refillBallast()
       if (noRoom !== undefined && noRoom.message !== this.#reclaimProblem?.message)
-        this.#log.warn({ reason: noRoom.message }, 'some garbage stays until the disk has room')
+        this.#log.warn(
+          { reason: noRoom.message },
+          'cannot reclaim all garbage until the disk has more free space',
+        )
       this.#reclaimProblem = noRoom
       return { reclaimedBytes }
     })
@@ -780,7 +786,7 @@ export class LevelChunkStore implements ChunkStore, Part {
   #reindex(region: number, options?: AbortOptions): Promise<void> {
     this.#log.warn(
       { path: this.#init.path, region },
-      'the index is damaged: repairing a part of it',
+      'the index is damaged; repairing the affected region',
     )
     const indexedBelow = () => this.#firstUnindexed()
     const settle = () => this.#settle(options)
@@ -863,7 +869,7 @@ export class LevelChunkStore implements ChunkStore, Part {
 
   #reportDamage(digest: Digest, at: Location, reason: string): void {
     if (this.#onDamage !== undefined) this.#onDamage({ ...infoOf({ digest, at }), reason })
-    else this.#log.error({ digest: digestHex(digest), reason }, 'a chunk is damaged')
+    else this.#log.error({ digest: digestHex(digest), reason }, 'found a damaged chunk')
   }
 }
 

@@ -20,7 +20,7 @@ export class LostChunks {
     if (this.#lost.size === 0) return undefined
     return new DpsError(
       'UNAVAILABLE',
-      `${plural(this.#lost.size, 'chunk was', 'chunks were')} lost when the disk failed, before becoming durable`,
+      `${plural(this.#lost.size, 'chunk was', 'chunks were')} lost because the disk failed before the data was synced`,
       { hint: 'restart the node, or publish the unfinished files again' },
     )
   }

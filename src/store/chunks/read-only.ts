@@ -9,9 +9,13 @@ import { Volume } from './volume.js'
 /** The UNAVAILABLE error for an attempt to modify a disk whose file system is read-only. */
 export class ReadOnlyError extends DpsError {
   constructor(path: string) {
-    super('UNAVAILABLE', `the disk of ${path} is read-only: nothing is stored or freed there`, {
-      hint: 'check the disk, and mount it for writing again',
-    })
+    super(
+      'UNAVAILABLE',
+      `the disk holding ${path} is read-only, so nothing can be stored or deleted there`,
+      {
+        hint: 'check the disk, then remount it read-write',
+      },
+    )
   }
 }
 

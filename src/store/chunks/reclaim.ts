@@ -93,7 +93,7 @@ export async function reclaim(
     const what = `${components.databases.log.volumes.path} can't be rewritten`
     const needed = `${Math.ceil(neededBytes / 1e6)} MB`
     noRoom ??= new DiskFullError(`${what}: its disk has less than ${needed} free`, {
-      hint: 'free space on that disk',
+      hint: 'free up space on that disk',
     })
   }
   return { reclaimedBytes, ...(noRoom && { noRoom }) }

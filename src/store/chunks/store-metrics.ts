@@ -7,10 +7,10 @@ import type { ChunkStore } from './chunk-store.js'
  */
 export function storeMetrics(metrics: Metrics, store: Pick<ChunkStore, 'stats'>): void {
   const gauges = [
-    ['dps_store_chunks', 'Chunks stored.', 'chunks'],
-    ['dps_store_chunk_bytes', 'Bytes of chunks, without headers.', 'bytes'],
-    ['dps_store_used_bytes', 'Bytes of disk that the databases take.', 'usedBytes'],
-    ['dps_store_free_bytes', 'Bytes free on the disk.', 'freeBytes'],
+    ['dps_store_chunks', 'Number of stored chunks.', 'chunks'],
+    ['dps_store_chunk_bytes', 'Total size of stored chunks in bytes, excluding headers.', 'bytes'],
+    ['dps_store_used_bytes', 'Disk space used by the chunk databases in bytes.', 'usedBytes'],
+    ['dps_store_free_bytes', 'Free disk space in bytes.', 'freeBytes'],
   ] as const
   for (const [name, help, field] of gauges) {
     metrics.gauge({

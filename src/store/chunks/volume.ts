@@ -144,7 +144,10 @@ export class Volume {
       const db = await openLevel(make, this.path, {
         beforeOpen: async (files) => {
           if (hasReturnedTables(files))
-            throw corruptDatabase(this.path, 'it has tables that its last repair has not seen')
+            throw corruptDatabase(
+              this.path,
+              'it contains tables that were missing during its last repair',
+            )
           await this.verified.forOpening([...files.manifest.tables.values()])
         },
       })
@@ -243,7 +246,7 @@ export class Volume {
    */
   #unlessAway(cause: DpsError): DpsError {
     if (existsSync(dirname(this.path))) return cause
-    return new DpsError('UNAVAILABLE', `the disk of ${this.path} is missing`, { cause })
+    return new DpsError('UNAVAILABLE', `the disk holding ${this.path} is missing`, { cause })
   }
 
   /**

@@ -342,7 +342,7 @@ export class Volumes {
       } catch (error) {
         if (!isCorruption(error) || repairs === REPAIRS_MAX) throw volume.noteFailure(error)
         await this.#repair(volume, error).catch((failure) => {
-          const message = `${error.message}. Its repair failed: ${toDpsError(failure).message}`
+          const message = `${error.message}. The repair failed: ${toDpsError(failure).message}`
           throw volume.noteFailure(new DpsError('DATA_LOSS', message, { cause: failure }))
         })
       }

@@ -160,7 +160,7 @@ export class DataDir {
       if (hasLostFiles || (await stat(paths.disk).catch(() => undefined))) {
         throw new DpsError(
           'DATA_LOSS',
-          `${paths.version} is missing, although there is data beside it`,
+          `${paths.version} is missing, but the directory contains data`,
           {
             hint: versionHint(paths),
           },
@@ -319,9 +319,9 @@ async function refuseForeignFolder(path: string): Promise<void> {
     (name) => !EXPECTED.test(name) && ![PROBE_FOLDER, POOL_FOLDER].includes(name),
   )
   if (foreign === undefined) return
-  const what = `${path} is not a data directory and not empty: it contains ${JSON.stringify(foreign)}`
+  const what = `${path} is not a data directory and is not empty: it contains ${JSON.stringify(foreign)}`
   throw new DpsError('FAILED_PRECONDITION', what, {
-    hint: 'choose an empty or a new folder with: --data-dir DIR',
+    hint: 'choose an empty or new folder with: --data-dir DIR',
   })
 }
 
@@ -334,7 +334,7 @@ async function makeRoot(path: string): Promise<void> {
     if (why === undefined) throw error
     throw new DpsError('FAILED_PRECONDITION', `can't create a folder at ${path}: ${why}`, {
       cause: error,
-      hint: 'choose another with: --data-dir DIR',
+      hint: 'choose a different location with: --data-dir DIR',
     })
   }
 }
@@ -347,13 +347,13 @@ function unlessUnsupported(error: NodeJS.ErrnoException): void {
   if (!['EPERM', 'ENOSYS', 'ENOTSUP'].includes(error.code ?? '')) throw error
 }
 
-const IN_THE_WAY = 'a file or a dangling link is in the way'
+const IN_THE_WAY = 'a file or a broken symlink is in the way'
 const WHY_NO_FOLDER: Readonly<Record<string, string>> = {
   EEXIST: IN_THE_WAY,
   ENOTDIR: IN_THE_WAY,
   EROFS: 'its file system is read-only',
   // The parents exist at this point, so the file system itself is rejecting the folder.
-  ENOENT: 'its file system allows no new folders',
+  ENOENT: "its file system doesn't allow new folders",
 }
 
 /**
@@ -390,14 +390,14 @@ async function takeLock(paths: DataDirPaths): Promise<LockFile> {
     if ((error as NodeJS.ErrnoException).code === 'EROFS') {
       throw new DpsError('FAILED_PRECONDITION', `${paths.root} is on a read-only file system`, {
         cause: error,
-        hint: `mount it for writing, or copy its files out with: dps-node salvage ${shellWord(paths.root)} --to OUT`,
+        hint: `remount it read-write, or copy its files out with: dps-node salvage ${shellWord(paths.root)} --to OUT`,
       })
     }
     if (toDpsError(error).code !== 'RESOURCE_EXHAUSTED') throw error
     if (await makeRoom(paths.disk)) return await LockFile.take(paths.lock, paths.root)
-    throw new DpsError('RESOURCE_EXHAUSTED', `the disk of ${paths.root} is full`, {
+    throw new DpsError('RESOURCE_EXHAUSTED', `the disk holding ${paths.root} is full`, {
       cause: error,
-      hint: 'free space on that disk, then try again',
+      hint: 'free up space on that disk, then try again',
     })
   }
 }
@@ -426,5 +426,5 @@ async function checkVersion(paths: DataDirPaths, create: boolean): Promise<strin
 }
 
 function versionHint({ version }: DataDirPaths): string {
-  return `check that all of its disks are mounted, then create it again with: ${writeCommand(version, JSON.stringify({ dataFormat: FORMAT }))}`
+  return `check that all of the directory's disks are mounted, then recreate the file with: ${writeCommand(version, JSON.stringify({ dataFormat: FORMAT }))}`
 }

@@ -165,7 +165,7 @@ export function lostMarkerError(folder: string, marker: DiskMarker): DpsError {
   const path = join(folder, MARKER)
   const command = writeCommand(path, JSON.stringify({ format: FORMAT, ...marker }))
   return new DpsError('DATA_LOSS', `${path} is corrupt or missing, and has no intact copy`, {
-    hint: `check that the right disk is mounted there, then create the file again with: ${command}`,
+    hint: `check that the right disk is mounted there, then recreate the file with: ${command}`,
   })
 }
 
@@ -194,23 +194,23 @@ export async function checkDiskFormat(folder: string): Promise<void> {
 export async function markDisk(folder: string, owner: Omit<DiskMarker, 'id'>): Promise<DiskMarker> {
   const names = await readdir(folder).catch((cause: NodeJS.ErrnoException) => {
     const isMissing = cause.code === 'ENOENT'
-    const what = isMissing ? `there is no folder ${folder}` : `${folder} can't be read`
+    const what = isMissing ? `the folder ${folder} doesn't exist` : `${folder} can't be read`
     throw new DpsError(isMissing ? 'NOT_FOUND' : 'FAILED_PRECONDITION', what, {
       cause,
-      hint: 'mount the disk, and name an empty folder on it',
+      hint: 'mount the disk and specify an empty folder on it',
       exitCode: 1,
     })
   })
   await checkDiskFormat(folder)
   const before = await readMarker(folder)
   if (before !== undefined && before.peerId !== owner.peerId) {
-    throw new DpsError('FAILED_PRECONDITION', `${folder} is a disk of another node`, {
-      hint: `to get its files: dps-node salvage ${folder} --to OUT`,
+    throw new DpsError('FAILED_PRECONDITION', `${folder} is a disk that belongs to another node`, {
+      hint: `to recover its files, run: dps-node salvage ${folder} --to OUT`,
     })
   }
   if (names.includes('machine') && names.includes('member')) {
     throw new DpsError('FAILED_PRECONDITION', `${folder} is a protected disk`, {
-      hint: `to continue with its drive, name all of its disks: dps-node disk restore ${shellWord(folder)}`,
+      hint: `to restore the drive stored on it, specify all of that drive's disks: dps-node disk restore ${shellWord(folder)}`,
     })
   }
   const foreign = names.find((name) => !EXPECTED.includes(name))

@@ -98,8 +98,8 @@ export function diskBytesOf(path: string): Promise<number> {
  * @param hint tells the user how to set the capacity of this folder
  */
 export function unknownSizeError(path: string, hint: string): DpsError {
-  const what = `the free space in ${path} is not known, because its file system reports no usable size`
-  return new DpsError('FAILED_PRECONDITION', `${what}, so no files are stored there`, { hint })
+  const what = `the free space in ${path} is unknown because its file system doesn't report a usable size`
+  return new DpsError('FAILED_PRECONDITION', `${what}, so no files will be stored there`, { hint })
 }
 
 export interface DiskSpaceInit {
@@ -167,14 +167,14 @@ export class DiskSpace {
     const used = capacityBytes === 0 ? 0 : storedBytes()
     if (capacityBytes > 0 && used + bytes > capacityBytes - headroomOf(capacityBytes)) {
       throw new DiskFullError(`the store is full: ${used} of ${capacityBytes} bytes are used`, {
-        hint: 'raise store.capacity, or run: dps-node gc',
+        hint: 'increase store.capacity, or run: dps-node gc',
       })
     }
     const aged = performance.now() - this.#checkedAtMs > CHECK_EVERY_MS
     if (aged || this.#sinceCheckBytes > CHECK_EVERY_BYTES) await this.freeBytes()
     if (this.isUnmeasured) {
-      throw new DiskFullError(`the free space in ${this.#init.path} is not known`, {
-        hint: 'see how to set its capacity: dps-node status',
+      throw new DiskFullError(`the free space in ${this.#init.path} is unknown`, {
+        hint: 'to see how to set its capacity, run: dps-node status',
       })
     }
     this.#sinceCheckBytes += bytes
@@ -185,9 +185,9 @@ export class DiskSpace {
     // Force a new measurement on the next call, so that freed space is noticed immediately.
     this.#checkedAtMs = Number.NEGATIVE_INFINITY
     throw new DiskFullError(
-      `the disk of ${path} is full: ${megabytes(this.#freeBytes)} free, of which ` +
-        `${megabytes(reserveBytes)} are kept in reserve`,
-      { hint: 'free space on that disk, or run: dps-node gc' },
+      `the disk holding ${path} is full: ${megabytes(this.#freeBytes)} free, of which ` +
+        `${megabytes(reserveBytes)} is reserved`,
+      { hint: 'free up space on that disk, or run: dps-node gc' },
     )
   }
 
@@ -226,7 +226,7 @@ export class DiskSpace {
     const { path } = this.#init
     const queuedBytes = this.#queuedBytes
     const { totalBytes, freeBytes, isKnown } = await fileSystemSpace(path).catch((cause) => {
-      throw new DpsError('UNAVAILABLE', `the disk of ${path} is missing or fails`, { cause })
+      throw new DpsError('UNAVAILABLE', `the disk holding ${path} is missing or failing`, { cause })
     })
     this.#ballastBytes = Math.min(this.#init.ballastBytes, keptBack(totalBytes).ballastBytes)
     if (this.#hadBallast)

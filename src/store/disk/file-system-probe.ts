@@ -74,12 +74,12 @@ async function isOpenToOthers(path: string, bits = 0o007): Promise<boolean> {
 }
 
 async function exposureOf(folder: string): Promise<DpsError> {
-  const what = `${await describe(folder)} can't keep a folder private`
+  const what = `${await describe(folder)} doesn't support private folders`
   return new DpsError(
     'FAILED_PRECONDITION',
     `${what}, so other users of this machine could read the keys and files there`,
     {
-      hint: 'mount it for one user only (exFAT, NTFS: uid=USER,umask=077), or use a file system with Unix permissions, such as ext4, XFS, Btrfs or APFS',
+      hint: 'mount it for a single user (exFAT, NTFS: uid=USER,umask=077), or use a file system with Unix permissions, such as ext4, XFS, Btrfs or APFS',
     },
   )
 }
@@ -93,11 +93,11 @@ export async function exposureByOwner(folder: string): Promise<DpsError | undefi
   return new DpsError(
     'FAILED_PRECONDITION',
     `${folder} can't be made private, so other users of this machine could read or replace the files there`,
-    { hint: `give it to the user that runs the node: chown USER ${shellWord(folder)}` },
+    { hint: `change its owner to the user that runs the node: chown USER ${shellWord(folder)}` },
   )
 }
 
 async function describe(folder: string): Promise<string> {
   const mount = await mountOf(folder).catch(() => undefined)
-  return `the file system of ${folder}${mount === undefined ? '' : ` (${mount.type})`}`
+  return `the file system holding ${folder}${mount === undefined ? '' : ` (${mount.type})`}`
 }

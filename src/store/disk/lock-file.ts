@@ -200,6 +200,6 @@ function inUse(what: string, pid: number | undefined): DpsError {
   const by = pid === undefined ? 'another process' : `process ${pid}`
   return new DpsError('FAILED_PRECONDITION', `${what} is in use by ${by}`, {
     exitCode: EXIT_IN_USE,
-    hint: 'stop it with: dps-node stop, or choose another with: --data-dir DIR',
+    hint: 'stop it with: dps-node stop, or use a different data directory with: --data-dir DIR',
   })
 }

@@ -112,7 +112,7 @@ export class PoolGuard {
     const unexpected = this.#unaccepted(missing)
     if (unexpected.length > 0 && !acceptsLoss) throw this.#missingPartError(unexpected, layout)
     if (unexpected.length > 0)
-      this.#warning = `accepted the loss of a part of ${folder} (${unexpected[0]} is gone)`
+      this.#warning = `accepted the loss of part of ${folder} (${unexpected[0]} is missing)`
     this.#accepted = missing
   }
 
@@ -233,15 +233,16 @@ export class PoolGuard {
     const { folder, dataDir, isDevice } = this.#init
     const branches = this.#record?.layout.branches ?? []
     const gone = branches.filter((branch) => !layout.branches.includes(branch))
-    const evidence = gone.length > 0 ? `it was also in ${gone.join(', ')}` : `${missing[0]} is gone`
+    const evidence =
+      gone.length > 0 ? `it was also in ${gone.join(', ')}` : `${missing[0]} is missing`
     const remedy = isDevice
       ? `delete the folder ${this.#path}`
-      : `stop the node, and accept the loss: dps-node verify --repair --force --data-dir ${shellWord(dataDir)}`
+      : `stop the node and accept the loss: dps-node verify --repair --force --data-dir ${shellWord(dataDir)}`
     return new DpsError(
       'UNAVAILABLE',
-      `a part of ${folder} is missing, probably with a disk of its pool (${evidence}). It is not used or repaired in this state`,
+      `part of ${folder} is missing, probably because a disk in its pool is not mounted (${evidence}). The folder won't be used or repaired until this is resolved`,
       {
-        hint: `mount all disks of the pool again. Only if those files are gone for good, ${remedy}`,
+        hint: `remount all disks in the pool. If, and only if, the files are permanently lost, ${remedy}`,
       },
     )
   }
@@ -306,9 +307,9 @@ async function whereItWorks(
 function mixedGenerationsError(folder: string): DpsError {
   return new DpsError(
     'FAILED_PRECONDITION',
-    `${folder} mixes two different versions of itself, because it was created again or repaired while a disk of its pool was missing. It is not used or repaired in this state`,
+    `${folder} contains a mix of two different versions, because it was recreated or repaired while a disk in its pool was missing. The folder won't be used or repaired until this is resolved`,
     {
-      hint: `on the pool's own disks, rename the folders of the version that you don't want. Folders belong together if the names in their ${POOL_FOLDER} begin alike`,
+      hint: `on the pool's individual disks, rename the folders of the version that you don't want to keep. Folders belong to the same version if the file names in their ${POOL_FOLDER} subfolder have the same prefix`,
     },
   )
 }

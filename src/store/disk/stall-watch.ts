@@ -77,8 +77,10 @@ export class StallWatch {
     if (stalledMs < this.hangAfterMs) return undefined
     return new DpsError(
       'UNAVAILABLE',
-      `the disk of ${this.#path} hangs: no answer for ${Math.round(stalledMs / 1000)} s`,
-      { hint: 'check its cable, its power or its server; the node continues when it answers' },
+      `the disk holding ${this.#path} has not responded for ${Math.round(stalledMs / 1000)} s`,
+      {
+        hint: 'check its cable, power supply or file server; the node resumes as soon as the disk responds',
+      },
     )
   }
 }

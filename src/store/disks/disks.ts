@@ -176,7 +176,7 @@ const FULL_BYTES = 4 * 1024 * 1024
  * back; additional passes handle puts that were in flight.
  */
 const RETIRE_PASSES_MAX = 5
-const AWAIT_RETIRE = 'wait until this list no longer shows it as retiring: dps-node disk ls'
+const AWAIT_RETIRE = 'wait for the retirement to finish; to check on it, run: dps-node disk ls'
 
 /** Manages the disks of a node and exposes them as a single chunk store. */
 export class Disks implements Part {
@@ -304,8 +304,8 @@ export class Disks implements Part {
     if (!opened?.store.isUnmeasured) return undefined
     const path = this.#list.pathOf(listed)
     const hint = isOwn(listed)
-      ? 'set the space that it may use: dps-node config set store.capacity SIZE'
-      : `empty it: dps-node disk retire ${shellWord(path)}; then ${addWithCapacity(path)}`
+      ? 'set how much space it may use: dps-node config set store.capacity SIZE'
+      : `retire it: dps-node disk retire ${shellWord(path)}; then ${addWithCapacity(path)}`
     return unknownSizeError(path, hint)
   }
 
@@ -418,7 +418,7 @@ export class Disks implements Part {
       const isSame = ({ listed, opened }: Disk) =>
         this.#list.isAt(listed, path) || (opened !== undefined && opened.id === markedId)
       if (this.#disks.some(isSame)) {
-        throw new DpsError('ALREADY_EXISTS', `${path} is a disk of this node already`, {
+        throw new DpsError('ALREADY_EXISTS', `${path} is already a disk of this node`, {
           hint: 'list the disks with: dps-node disk ls',
         })
       }
@@ -509,7 +509,7 @@ export class Disks implements Part {
       }
       const why =
         disk.opened === opened
-          ? "other disks have failed, or don't return what was copied to them"
+          ? "other disks have failed, or the data copied to them couldn't be read back"
           : 'it has failed'
       throw new DpsError('FAILED_PRECONDITION', `${path} was not erased: ${why}`, {
         hint: 'check the disks: dps-node verify',
@@ -527,7 +527,7 @@ export class Disks implements Part {
     const retiring = this.#disks.find(({ opened }) => opened?.takesNew === false)
     if (retiring === undefined) return
     const path = this.#list.pathOf(retiring.listed)
-    throw new DpsError('FAILED_PRECONDITION', `${path} is being retired already`, {
+    throw new DpsError('FAILED_PRECONDITION', `${path} is already being retired`, {
       hint: AWAIT_RETIRE,
     })
   }
@@ -626,7 +626,7 @@ export class Disks implements Part {
       this.#components.log.error({ disk: path, err: cause }, 'did not erase a retired disk')
       throw new DpsError('INTERNAL', `${path} was not erased (${toDpsError(cause).message})`, {
         cause,
-        hint: 'it still has its files. This is a bug, so please report it, and check the disks: dps-node verify',
+        hint: 'its files are still there. This is a bug; please report it, and check the disks with: dps-node verify',
       })
     }
   }
@@ -641,8 +641,10 @@ export class Disks implements Part {
       if (each.opened === undefined) continue
       const found = (await this.#look(each)) ?? (await lateAnswer(each))
       if (found === undefined) {
-        const what = `${path} was not erased: ${this.#list.pathOf(each.listed)} doesn't answer`
-        throw new DpsError('FAILED_PRECONDITION', what, { hint: 'see: dps-node disk ls' })
+        const what = `${path} was not erased: ${this.#list.pathOf(each.listed)} is not responding`
+        throw new DpsError('FAILED_PRECONDITION', what, {
+          hint: 'check the disks with: dps-node disk ls',
+        })
       }
       await this.#closeBroken(each, each.opened, found)
     }
@@ -655,9 +657,9 @@ export class Disks implements Part {
       if (device === undefined || (await deviceOf(other)) !== device) continue
       throw new DpsError(
         'FAILED_PRECONDITION',
-        `${path} is on the same disk as ${other}, so it would add no space`,
+        `${path} is on the same disk as ${other}, so it wouldn't add any space`,
         {
-          hint: `to use a part of the disk all the same: dps-node disk add ${path} --capacity 100G`,
+          hint: `to use part of that disk anyway, run: dps-node disk add ${path} --capacity 100G`,
         },
       )
     }
@@ -671,7 +673,7 @@ export class Disks implements Part {
     const [disk, other] = found
     if (disk !== undefined && other === undefined) return disk
     const what = disk === undefined ? 'no disk' : 'more than one disk'
-    throw new DpsError('NOT_FOUND', `${what} of this node is called ${name}`, {
+    throw new DpsError('NOT_FOUND', `${what} on this node matches ${name}`, {
       hint: 'list the disks with: dps-node disk ls',
     })
   }
@@ -712,8 +714,8 @@ export class Disks implements Part {
     throw new DpsError(
       'RESOURCE_EXHAUSTED',
       others === 0
-        ? `this node has no other disk that could take the files on ${name}`
-        : `the other disks of this node have too little space for the ${humanBytes(bytes)} on ${name}`,
+        ? `this node has no other disk for the files on ${name}`
+        : `this node's other disks don't have enough free space for the ${humanBytes(bytes)} on ${name}`,
       { hint: 'add another disk: dps-node disk add DIR' },
     )
   }
@@ -743,8 +745,8 @@ export class Disks implements Part {
           .catch(() => undefined)
         if (marker?.isCorrupt)
           throw lostMarkerError(path, { id: listed.id ?? '', ...(peerId && { peerId }) })
-        throw new DpsError('NOT_FOUND', `the disk of ${path} is missing`, {
-          hint: `mount it; if it is lost for good: dps-node disk retire ${path}`,
+        throw new DpsError('NOT_FOUND', `the disk holding ${path} is missing`, {
+          hint: `mount it, or if it is permanently lost, run: dps-node disk retire ${path}`,
         })
       }
       const { exposure } = await this.#probe(listed)
@@ -885,7 +887,7 @@ export class Disks implements Part {
     const isBroken =
       problem !== undefined && problem.code !== 'RESOURCE_EXHAUSTED' && !(await isReadOnlyDisk())
     if (!isEmptied && !isBroken) return
-    const what = isEmptied ? 'a disk was emptied or removed' : 'a disk fails'
+    const what = isEmptied ? 'a disk was emptied or removed' : 'a disk is failing'
     this.#components.log.error({ disk: path, err: problem }, what)
     leave()
     this.#closings++
@@ -951,13 +953,13 @@ async function refuseUnknownSize(path: string): Promise<void> {
 }
 
 function addWithCapacity(path: string): string {
-  return `add it with the space that it may use, for example: dps-node disk add ${shellWord(path)} --capacity 500GB`
+  return `add it with an explicit capacity, for example: dps-node disk add ${shellWord(path)} --capacity 500GB`
 }
 
 function goneMeanwhile(retiring: string, gone: string): DpsError {
   const why = `${gone === retiring ? 'it' : gone} is missing or has failed`
   return new DpsError('FAILED_PRECONDITION', `${retiring} was not erased: ${why}`, {
-    hint: 'mount the disk, and retire again when it is ok in this list: dps-node disk ls',
+    hint: 'mount the disk, then retry once it shows as ok in: dps-node disk ls',
   })
 }
 

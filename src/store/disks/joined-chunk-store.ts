@@ -217,7 +217,7 @@ export class JoinedChunkStore implements ChunkStore {
         unsynced = this.#remember(member, chunks)
         const results = await member.store.put(chunks, options)
         if (!this.#members.includes(member))
-          throw new DpsError('UNAVAILABLE', 'the disk was removed meanwhile')
+          throw new DpsError('UNAVAILABLE', 'the disk was removed during the write')
         // A disk that is being retired may already have listed its chunks, so store these on
         // another disk too.
         if (member.takesNew) return results
@@ -231,7 +231,7 @@ export class JoinedChunkStore implements ChunkStore {
       }
       member = await this.#target(bytes, tried)
     }
-    throw failure ?? new DiskFullError('no disk of this node takes new chunks')
+    throw failure ?? new DiskFullError('no disk on this node can accept new data')
   }
 
   /**
@@ -659,8 +659,8 @@ export class JoinedChunkStore implements ChunkStore {
     }
     if (left === 0) return
     const what = `the disk was not erased: ${plural(left, 'chunk')} on it can't be read`
-    throw new DpsError('FAILED_PRECONDITION', `${what}; all others were copied`, {
-      hint: 'to do without them, unmount the disk and retire it again. To fetch them from other nodes, or to see their files: dps-node verify --repair',
+    throw new DpsError('FAILED_PRECONDITION', `${what}; all other chunks were copied`, {
+      hint: 'to continue without them, unmount the disk and retire it again. To fetch them from other nodes or see which files are affected, run: dps-node verify --repair',
     })
   }
 
@@ -698,8 +698,8 @@ async function* withQuarantined(store: ChunkStore): AsyncGenerator<ChunkInfo> {
 }
 
 function noDisk(): DpsError {
-  return new DpsError('UNAVAILABLE', 'no disk of this node works', {
-    hint: 'see: dps-node disk ls',
+  return new DpsError('UNAVAILABLE', 'this node has no working disk', {
+    hint: 'check the disks with: dps-node disk ls',
   })
 }
 

@@ -109,7 +109,7 @@ export async function openMeta(
   const mark = new DamageMark(path, log)
   await mark.load()
   const onMismatch = (sublevel: string) =>
-    mark.note(`${path} is corrupt: a row of "${sublevel}" differs from its copy`)
+    mark.note(`${path} is corrupt: a row in "${sublevel}" differs from its copy`)
   // A row and its copy are in the same log, so the next startup must be able to detect that the log
   // was truncated.
   const onWritten = (sublevels: ReadonlySet<string>) =>
@@ -127,7 +127,7 @@ export async function openMeta(
     log,
     stepBytes: SCRUB_STEP_BYTES,
     verifiesAll,
-    onError: (err) => log.warn({ component: 'store', err }, 'could not check meta/'),
+    onError: (err) => log.warn({ component: 'store', err }, 'could not verify the meta/ database'),
     onDamage: ({ message }) => mark.note(message),
   })
   async function* rootRows(): AsyncGenerator<RootRow> {
@@ -174,7 +174,7 @@ class DamageMark {
     if (this.saved !== undefined) return this.damage!
     this.saved = writeFileDurably(join(this.#path, DAMAGED_FILE), message)
     this.saved.catch((err) =>
-      this.#log.warn({ component: 'store', err }, 'could not note the damage'),
+      this.#log.warn({ component: 'store', err }, 'could not record that meta/ is corrupt'),
     )
     return this.#set(unrepaired(message))
   }
@@ -198,14 +198,14 @@ class DamageMark {
 }
 
 function unrepaired(message: string): DpsError {
-  return new DpsError('DATA_LOSS', `${message}. No space is freed until it is repaired`, {
+  return new DpsError('DATA_LOSS', `${message}. No disk space will be freed until it is repaired`, {
     hint: REPAIR_HINT,
   })
 }
 
 function unconfirmed(path: string): DpsError {
-  const message = `${path} was corrupt and has been rebuilt. The drive is not affected, but pins of published files may be missing, so no space is freed for now`
+  const message = `${path} was corrupt and has been rebuilt. The drive is not affected, but pins of published files may be missing, so no disk space will be freed for now`
   return new DpsError('DATA_LOSS', message, {
-    hint: `add any missing pins again, ${REPAIR_HINT}`,
+    hint: `re-add any missing pins, ${REPAIR_HINT}`,
   })
 }

@@ -324,7 +324,7 @@ export class ReferenceCounts {
     try {
       const stored = await this.#store.get(digest)
       if (stored === undefined)
-        return new DpsError('DATA_LOSS', `${name()} is not stored here`, { hint })
+        return new DpsError('DATA_LOSS', `${name()} is not stored on this node`, { hint })
       return [...manifestChildren(decodeManifest(stored.bytes))]
     } catch (error) {
       const known = error instanceof DpsError && /DATA_LOSS|INVALID_ARGUMENT/.test(error.code)

@@ -80,7 +80,7 @@ export async function openOrRepairMeta(
     // We need space for both the salvaged rows and the new database.
     await makeRoom?.(2 * (await levelBytes(undefined, path)))
     const mayLackPins = await rebuild(path, { saved, isMarked, isAsked })
-    const pins = mayLackPins ? '. Pins may be missing; see: dps-node pin ls' : ''
+    const pins = mayLackPins ? '. Some pins may be missing; check with: dps-node pin ls' : ''
     log.warn({ component: 'store', err: cause }, `rebuilt the corrupt database ${path}${pins}`)
   } catch (error) {
     // On a full disk, a database that still opens is better than none. It stays marked as corrupt.

@@ -486,7 +486,7 @@ export function rowOf(key: string, text: string): PinRow {
     const { name = '', createdAt = 0, expiresAt } = row
     return { name, createdAt, ...(expiresAt !== undefined && { expiresAt }) }
   } catch (error) {
-    throw new DpsError('DATA_LOSS', `the pin of ${key} is damaged`, { cause: error })
+    throw new DpsError('DATA_LOSS', `the pin for ${key} is damaged`, { cause: error })
   }
 }
 

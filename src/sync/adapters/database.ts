@@ -36,7 +36,7 @@ const WRITE_BUFFER_BYTES = 1024 * 1024
  * exists while such a write is only partly applied.
  */
 const JOURNAL = 'journal'
-const NAME = 'the database of this pair'
+const NAME = 'the sync database for this folder'
 
 interface OpenOptions extends AbortOptions {
   /** Called repeatedly while waiting for another process to release the database. */

@@ -37,7 +37,7 @@ export function copyAccess(from: string, to: string, mode: number | undefined): 
   if (mode === undefined) return
   const attributes = attributesOf(from)
   if (!hasGroup && (attributes.has(POSIX_ACL) || (mode >> 3) % 8 !== mode % 8))
-    throw cannotKeep(`its group ${old.gid}, of which this user is no member`)
+    throw cannotKeep(`its group ${old.gid}, which this user is not a member of`)
   const own = attributesOf(to)
   // This ACL was inherited from the default ACL of the folder in which the file was written.
   if (own.has(POSIX_ACL) && !attributes.has(POSIX_ACL)) xattr().removeAttributeSync(to, POSIX_ACL)
@@ -99,6 +99,6 @@ function attributesOf(path: string): Map<string, Buffer> {
 }
 
 function cannotKeep(what: string, cause?: unknown): DpsError {
-  const message = `it is not replaced, because the new file can't get ${what}`
+  const message = `the file was not replaced because sync can't preserve ${what}`
   return new DpsError('FAILED_PRECONDITION', message, { cause })
 }

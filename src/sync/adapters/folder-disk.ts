@@ -225,7 +225,10 @@ export class FolderDisk implements SyncDisk {
       const watch = new WriteWatch(fd)
       await writePieces(fd, pieces, { offset: keptBytes ?? 0, watch, track: this.#track })
       if (watch.isDisturbed(this.#at(path)))
-        throw new DpsError('ABORTED', 'another program has changed its unfinished download')
+        throw new DpsError(
+          'ABORTED',
+          'another program modified the file while it was being downloaded',
+        )
       fs.futimesSync(fd, new Date(), timeOf(mtimeMs))
       await this.#track(fsync(fd))
     } finally {
@@ -278,13 +281,15 @@ export class FolderDisk implements SyncDisk {
   symlink(target: string, path: string): void {
     // Windows would log in to the remote machine with the user's credentials.
     if (this.#platform === 'win32' && /^(?:[/\\]{2}|[/\\]\?\?)/.test(target))
-      throw new DpsError('FAILED_PRECONDITION', 'its target is on another machine, or a device')
+      throw new DpsError('FAILED_PRECONDITION', 'the symlink points to a network or device path')
     try {
       // Without an explicit type, Node.js would access the target.
       fs.symlinkSync(target, this.#at(path), 'file')
     } catch (cause) {
       if (!NO_SYMLINKS.includes((cause as NodeJS.ErrnoException).code ?? '')) throw cause
-      throw new DpsError('FAILED_PRECONDITION', "symlinks can't be made in this folder", { cause })
+      throw new DpsError('FAILED_PRECONDITION', "symlinks can't be created in this folder", {
+        cause,
+      })
     }
   }
 
@@ -328,7 +333,7 @@ export class FolderDisk implements SyncDisk {
         known = { isOpen: this.openFiles(), mounts: this.mountPoints(), atMs: performance.now() }
       const path = absolutePath.slice(this.#root.length + 1)
       if (known.mounts.has(path))
-        throw new DpsError('FAILED_PRECONDITION', `${path} is a mount point, and can't be moved`)
+        throw new DpsError('FAILED_PRECONDITION', `${path} is a mount point and can't be moved`)
       if (known.isOpen(path)) throw STILL_OPEN
     }
   }

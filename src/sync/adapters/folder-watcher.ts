@@ -72,7 +72,7 @@ export class FolderWatcher {
     } catch (error) {
       const { code = '' } = error as NodeJS.ErrnoException
       if (code === 'ENOSPC' || code === 'EMFILE')
-        this.failure = 'the limit of watched folders is reached (fs.inotify)'
+        this.failure = 'the limit on watched folders (fs.inotify) has been reached'
       // The scan runs into these errors too.
       else if (!['ENOENT', 'ENOTDIR', 'EACCES'].includes(code))
         this.failure = `the folder can't be watched (${code})`

@@ -119,7 +119,7 @@ const QUICKLY_READ_BYTES = 128 * 1024 * 1024
  */
 const UNDISTURBED_MS_PER_ITEM = 0.1
 const UNFINISHED_MOVE =
-  'it is the unfinished copy of a move: delete it, unless that is still running'
+  'it is a partial copy from an unfinished move: delete it unless the move is still in progress'
 
 export interface SyncEngineComponents {
   disk: SyncDisk

@@ -93,7 +93,7 @@ export class PathFilter {
     this.patterns = patterns
     this.#lists = [PatternList.parse(patterns), new PatternList(selection.ignore ?? [])]
     this.problems = tooComplexLines(patterns).map(
-      (line) => `line ${line} has too many wildcards, and ignores nothing`,
+      (line) => `line ${line} has too many wildcards and has no effect`,
     )
     this.#selection = selection
   }

@@ -221,7 +221,7 @@ export class LocalActions {
     if (kind !== 'file') return
     const found = await remote.hash(remoteVersionOf(tree, item), sizeBytes, this.#options)
     if (found !== content && content !== cid)
-      throw new DpsError('DATA_LOSS', 'its bytes in the drive have another hash than the file')
+      throw new DpsError('DATA_LOSS', 'the copy in the drive does not match its checksum')
   }
 
   async #verifyLocal(item: SyncItem): Promise<void> {
@@ -274,9 +274,9 @@ export class LocalActions {
     const granted = () => [...downloads.values()].filter(({ isGranted }) => isGranted)
     await trash.makeRoom(sizeBytes + reservedBytes(granted()), this.#options)
     if (local.disk.freeBytes() >= sizeBytes + reservedBytes(granted())) return
-    const message = `the disk of this machine has no room for it: sync leaves ${humanBytes(RESERVE_BYTES)} free`
+    const message = `not enough free space on this machine: sync always leaves ${humanBytes(RESERVE_BYTES)} free`
     throw new DpsError('RESOURCE_EXHAUSTED', message, {
-      hint: "make room. Nothing leaves .dps-sync/trash while the drive can't read a file; see: dps-node repair ls",
+      hint: 'free up space. Sync does not empty .dps-sync/trash while the drive has unreadable files; see: dps-node repair ls',
     })
   }
 
@@ -499,7 +499,7 @@ export class LocalActions {
       arrival.sizeBytes === there.sizeBytes &&
       (there.content === there.cid || content === there.content)
     if (!isRight)
-      throw new DpsError('DATA_LOSS', 'the bytes that arrived have another hash than the file')
+      throw new DpsError('DATA_LOSS', 'the downloaded data does not match the checksum of the file')
     if (content !== there.content)
       this.#components.tree.set(item, 'remote', changed(there, { content }))
   }

@@ -81,7 +81,7 @@ export interface DiskTraits {
  */
 export function symbolProblem(name: string, { refusesSymbols }: DiskTraits): string | undefined {
   const symbol = refusesSymbols ? /[\\:*?"<>|]/.exec(name)?.[0] : undefined
-  return symbol && `its file system does not allow the character ${symbol}`
+  return symbol && `the file system does not allow the character ${symbol}`
 }
 
 export type Stamp = Pick<DiskStat, 'inode' | 'sizeBytes' | 'mtimeMs' | 'ctimeMs'>
@@ -139,12 +139,12 @@ export function isSmallFile({ kind, sizeBytes }: Pick<DiskStat, 'kind' | 'sizeBy
  */
 export function checkSmallFile(path: string, stat: Pick<DiskStat, 'kind' | 'sizeBytes'>): void {
   if (isSmallFile(stat)) return
-  throw new DpsError('FAILED_PRECONDITION', `${path} must be an ordinary file of at most 1 MiB`)
+  throw new DpsError('FAILED_PRECONDITION', `${path} must be a regular file of at most 1 MiB`)
 }
 
 /** Returns the ABORTED error for a file that has changed since it was scanned. */
 export function changedMeanwhile(): DpsError {
-  return new DpsError('ABORTED', 'it keeps changing while it is synced')
+  return new DpsError('ABORTED', 'it keeps changing while it is being synced')
 }
 
 export const STILL_OPEN = new DpsError('FAILED_PRECONDITION', 'a program has it open for writing')

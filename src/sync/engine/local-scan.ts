@@ -334,7 +334,7 @@ export class LocalScan {
           name,
           typeof found === 'string'
             ? found
-            : 'another name here differs only in case or Unicode form',
+            : 'another name in this folder differs only in case or Unicode form',
         )
       }
       local.expectFolder(path, inode)
@@ -368,7 +368,7 @@ export class LocalScan {
     const stillListed = new Set(absent.length > 0 ? local.disk.names(path) : [])
     for (const name of absent)
       if (stillListed.has(name))
-        yield [name, inspect(name) ?? "its folder lists it, but the system can't find it"]
+        yield [name, inspect(name) ?? "it is listed in its folder, but the system can't find it"]
   }
 
   /**
@@ -402,14 +402,14 @@ export class LocalScan {
     const stat = local.disk.stat(path)
     if (stat === undefined || (stat.kind === 'file' && isLitter(name))) return undefined
     if (filter.isIgnored(path, stat.kind === 'folder')) return ''
-    if (!isText(name)) return 'its name is not UTF-8'
-    if (stat.kind === 'other') return 'it is neither a file, a folder nor a symlink'
+    if (!isText(name)) return 'its name is not valid UTF-8'
+    if (stat.kind === 'other') return 'it is not a regular file, folder or symlink'
     if (stat.kind === 'folder' && stat.device !== this.#device) {
       return 'it is on another file system, which is never synced: ignore it, or move it elsewhere'
     }
     if (stat.kind === 'file') return { name, stat, content: undefined }
     const content = stat.kind === 'folder' ? '' : local.disk.readLink(path)
-    return isText(content) ? { name, stat, content } : 'its target is not UTF-8'
+    return isText(content) ? { name, stat, content } : 'its target is not valid UTF-8'
   }
 
   /**

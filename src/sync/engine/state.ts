@@ -140,8 +140,9 @@ export class PairState {
       const record = await factsIn(store)
       if (!record || !Number.isSafeInteger(record.format)) return undefined
       if (record.format !== FORMAT) {
-        const hint = 'add the folder again, which merges both sides, after: dps-node sync rm FOLDER'
-        throw otherFormat('the database of this pair', { format: record.format }, hint)
+        const hint =
+          'remove the folder from sync with: dps-node sync rm FOLDER; then add it again, which merges both sides'
+        throw otherFormat('the sync database for this folder', { format: record.format }, hint)
       }
       const { format: _, generation, items, nextKey, ...facts } = record
       const state = new PairState(facts)

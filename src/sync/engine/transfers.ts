@@ -54,7 +54,7 @@ interface Transfer extends LargeWork {
   finish(): Promise<void>
 }
 
-const BROKEN_OFF = new DpsError('ABORTED', 'the file or its folder has changed meanwhile')
+const BROKEN_OFF = new DpsError('ABORTED', 'the file or its folder changed during the transfer')
 
 /**
  * Schedules the background transfers of one pass, and controls when each of them may change the

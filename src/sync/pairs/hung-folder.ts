@@ -36,7 +36,7 @@ export async function expectAnswer(local: string, { signal }: AbortOptions): Pro
     child.stdout.destroy()
     child.unref()
   }
-  throw new DpsError('FAILED_PRECONDITION', `${local} does not answer`, {
-    hint: 'its disk or network drive hangs: connect it again, or unmount it',
+  throw new DpsError('FAILED_PRECONDITION', `${local} is not responding`, {
+    hint: 'reconnect or unmount its disk or network drive',
   })
 }

@@ -106,7 +106,7 @@ export class LivePair {
     this.#disk = new FolderDisk(pair.local, { watch: (path) => this.#watcher.add(path), onStat })
     const warning = () => {
       const { failure } = this.#watcher
-      return failure && `${failure}, so changes may take a minute to be noticed`
+      return failure && `${failure}, so it may take a minute to detect changes`
     }
     const onStatus = (status: SyncStatus) => {
       this.#say(status)
@@ -117,7 +117,7 @@ export class LivePair {
     this.#worker = new PacedWorker({ ...systemTime, log: {} }, (signal) => this.#step(signal), {
       name: 'sync',
       retryMaxMs: RETRY_MAX_MS,
-      onError: (err) => this.#log.debug({ err }, 'a pass has failed'),
+      onError: (err) => this.#log.debug({ err }, 'sync pass failed'),
     })
     this.#feed = new PacedWorker({ ...systemTime, log: {} }, (signal) => this.#follow(signal), {
       name: 'sync-feed',
@@ -296,7 +296,10 @@ export class LivePair {
    */
   #say({ state, message, problemCount }: SyncStatus): void {
     if (state === 'syncing') return
-    const problems = problemCount > 0 ? `not synced: ${problemCount} of its entries` : ''
+    const problems =
+      problemCount > 0
+        ? `${problemCount} ${problemCount === 1 ? 'item' : 'items'} could not be synced`
+        : ''
     const text = state === 'offline' ? '' : message || problems
     if (text !== '' && text !== this.#said) this.#log.warn(`${text}; see: dps-node sync status`)
     this.#said = text

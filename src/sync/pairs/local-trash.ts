@@ -139,7 +139,7 @@ export class LocalTrash implements SyncTrash {
    */
   async rescued(options: AbortOptions): Promise<SyncProblem[]> {
     const reason =
-      'it was removed or replaced, but the drive may lack these bytes: move it back, or delete it'
+      'it was removed or replaced, but the drive may not have a copy of this version: move it back, or delete it'
     const problems: SyncProblem[] = []
     for await (const { path } of this.#files(RESCUED, options)) problems.push({ path, reason })
     return problems

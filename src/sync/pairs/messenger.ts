@@ -82,7 +82,7 @@ export class Messenger implements Part {
       name: 'sync-questions',
       retryMinMs: POLL_MS,
       retryMaxMs: 10 * POLL_MS,
-      onError: (err) => log.debug({ err }, 'could not pass a question on to the drive'),
+      onError: (err) => log.debug({ err }, 'could not submit a confirmation request to the drive'),
     })
     const workers = [this.#desktop, this.#questions].map((worker) => ({
       serviceId: worker.serviceId,

@@ -39,7 +39,7 @@ const KINDS: readonly TroubleKind[] = [
   {
     count: ({ state }) => Number(state === 'asking' || state === 'stopped'),
     text: ({ state, message }) =>
-      `${state === 'asking' ? 'waits for your answer' : 'has stopped'}: ${message}`,
+      `${state === 'asking' ? 'is waiting for your answer' : 'has stopped'}: ${message}`,
     // The id's prefix stays the same while a question grows.
     subject: ({ halt }) => (halt?.cause === 'mass-change' ? halt.id?.split('.')[0] : undefined),
     againMs: 15 * MINUTE_MS,
@@ -145,7 +145,7 @@ export class SyncNotifier {
         ...due.slice(0, LINES_MAX).map(({ line }) => line),
         `${more}See: dps-node sync status`,
       ]
-      const isShown = await this.#show({ title: 'Sync needs you', lines }, options)
+      const isShown = await this.#show({ title: 'Sync needs your attention', lines }, options)
       this.#last = { atMs: nowMs, restMs: isShown ? GAP_MS : NO_DESKTOP_MS }
       for (const { trouble, count, subject } of isShown ? due : [])
         Object.assign(trouble, { toldAtMs: nowMs, toldCount: count, toldSubject: subject })

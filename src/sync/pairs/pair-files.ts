@@ -57,7 +57,7 @@ export class PairFiles {
     if (this.#isRemoved(id)) return undefined
     const file = this.#settings(id)
     const { value, isCorrupt } = file.readSync()
-    const hint = () => `set it aside with: ${file.setAsideCommand()}; then add the folder again`
+    const hint = () => `move it aside with: ${file.setAsideCommand()}; then add the folder again`
     if (isCorrupt) throw file.corruptError(hint())
     if (value === undefined) return undefined
     if (value.stamp.format !== FORMAT) throw otherFormat(file.path, value.stamp, hint())

@@ -43,9 +43,9 @@ const STOP_MS = 3_000
  */
 const RESTART_MS = [0, 0, 0, MINUTE_MS, 5 * MINUTE_MS, 15 * MINUTE_MS]
 
-const LATE = 'waiting for the local folder, which does not answer'
+const LATE = 'waiting for the local folder to respond'
 const HUNG =
-  'the local folder does not answer: its disk or network drive hangs. Sync goes on when it is back'
+  'the disk or network drive of the local folder is not responding. Sync will resume when it is back'
 
 export interface PairProcessComponents {
   files: PairFiles
@@ -186,8 +186,10 @@ export class PairProcess {
     }
     const waitMs = RESTART_MS[++this.#failures] ?? RESTART_MS.at(-1)!
     this.#restartAtMs = performance.now() + waitMs
-    const when = waitMs > 0 ? ` after ${plural(waitMs / MINUTE_MS, 'minute', 'minutes')}` : ''
-    this.#stopWith(`the process that syncs it has failed (${failure}), and is started again${when}`)
+    const when = waitMs > 0 ? ` in ${plural(waitMs / MINUTE_MS, 'minute', 'minutes')}` : ''
+    this.#stopWith(
+      `the sync process for this folder failed (${failure}) and will be restarted${when}`,
+    )
   }
 
   #forget(): void {

@@ -111,7 +111,7 @@ export class PairSync {
   ): Promise<boolean> {
     const isSettled = await withDeadline(
       SETTLED_MS,
-      'the last pass',
+      'waiting for the running sync',
       async (signal) => (await PairDatabase.open(databasePath(files, id), { signal })).close(),
       options,
     ).then(
@@ -257,7 +257,10 @@ export class PairSync {
   }
 }
 
-const CHANGED = new DpsError('ABORTED', 'the pair was paused, changed or removed meanwhile')
+const CHANGED = new DpsError(
+  'ABORTED',
+  'sync was interrupted because the pair was paused, changed or removed',
+)
 
 /**
  * Checks whether `a` has the same values as `b` for all of `b`'s settings, regardless of key order.

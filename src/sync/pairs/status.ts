@@ -140,17 +140,17 @@ export function haltMessage(halt: Halt): string {
     case 'folder-missing':
       return 'the folder in the drive is missing, or is not the one that was synced'
     case 'other-cluster':
-      return 'this is another drive than the one that was synced'
+      return 'this is not the drive that the folder was synced with'
     case 'set-back':
-      return 'the drive was set back to an earlier state'
+      return 'the drive was rolled back to an earlier state'
     case 'long-away':
       return 'the last sync was over a year ago, and the drive cannot tell whether it was restored from a backup since then'
     case 'restored':
       return halt.part === 'folder'
-        ? 'the local folder was restored from a backup, or an outdated disk has returned, and the drive may have newer files'
-        : 'the data directory of this computer was restored from a backup, and is older than the local folder'
+        ? 'the local folder was restored from a backup, or a disk with outdated files was reconnected; the drive may have newer files'
+        : 'the data directory on this computer was restored from a backup and is older than the local folder'
     case 'unignored':
-      return `sync would upload ${plural(halt.entries, 'entry', 'entries')} that this computer has ignored until now`
+      return `sync would upload ${plural(halt.entries, 'item', 'items')} that this computer has ignored until now`
     case 'mass-change': {
       const { removed, replaced, encrypted, side, hasDiskChanged } = halt
       const what = [removed > 0 && `remove ${removed}`, replaced > 0 && `replace ${replaced}`]

@@ -54,7 +54,7 @@ export class SyncDaemon implements Part {
     this.#pairsWatcher = pairsWatcher(
       files,
       () => this.#update(),
-      (err) => log.warn({ err }, 'could not use the files of the pairs'),
+      (err) => log.warn({ err }, 'could not read or update the sync settings'),
     )
   }
 
@@ -143,7 +143,11 @@ export class SyncDaemon implements Part {
     try {
       return this.#components.files.read(id)
     } catch (err) {
-      if (!this.#damaged.has(id)) this.#components.log.error({ err }, 'a folder is not synced')
+      if (!this.#damaged.has(id))
+        this.#components.log.error(
+          { err },
+          'a folder is not being synced because its settings could not be read',
+        )
       this.#damaged.add(id)
       return undefined
     }

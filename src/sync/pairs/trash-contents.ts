@@ -88,10 +88,10 @@ export class TrashContents {
     const names = to.split('/')
     const refusal = (path: string, what: string, code: DpsError['code'] = 'FAILED_PRECONDITION') =>
       new DpsError(code, `${this.#pair.local}/${path} ${what}`, {
-        hint: 'move it away, or choose another place with: --to PATH',
+        hint: 'move it out of the way, or choose another destination with: --to PATH',
       })
     if (names.some((name) => ['..', STATE_FOLDER].includes(name.toLowerCase())))
-      throw refusal(to, 'is no place for a synced file')
+      throw refusal(to, 'is not a valid location for a synced file')
     let folder = ''
     for (const name of names.slice(0, -1)) {
       const path = posix.join(folder, name)
@@ -102,7 +102,7 @@ export class TrashContents {
       folder = path
     }
     if (!isRealFolder(disk, posix.dirname(place))) throw refusal(place, 'has moved')
-    const exists = () => refusal(to, 'exists', 'ALREADY_EXISTS')
+    const exists = () => refusal(to, 'already exists', 'ALREADY_EXISTS')
     if (disk.stat(to)) throw exists()
     try {
       // Unlike a rename, these calls fail if a program has just taken the name.

@@ -303,7 +303,8 @@ class Planner {
   }
 
   #repair(item: SyncItem): void {
-    const reason = 'the drive has lost it, and this pair never uploads: put this copy there'
+    const reason =
+      'the drive has lost this file, and this folder is download-only: upload the local copy manually'
     if (this.#rules.writable.remote) this.#act({ type: 'repair', item, side: 'remote' })
     else this.#plan.obstacles.push({ item, reason })
   }
@@ -311,7 +312,8 @@ class Planner {
   #create(item: SyncItem, side: Side): void {
     if (!this.#rules.writable[side]) return
     if (side === 'remote' && this.#isExcluded(item, 'local')) {
-      const reason = 'its folder is not selected, so it is never uploaded: move it, or ignore it'
+      const reason =
+        'its folder is not selected for sync, so it is never uploaded: move it, or ignore it'
       // An upload-only pair keeps all local files, and its selection only determines which ones are
       // uploaded.
       if (!item.folder && this.#rules.writable.local) this.#plan.obstacles.push({ item, reason })
@@ -333,7 +335,7 @@ class Planner {
     else if (fate === 'pinned') {
       const pin = this.#pinOf(item)
       if (pin === undefined) return
-      const reason = `it was removed in the drive, and stays here because "${pin}" in it is not synced: move or delete that`
+      const reason = `it was removed from the drive, but is kept here because it contains "${pin}", which is not synced: move or delete that item`
       this.#plan.obstacles.push({ item, reason })
     } else {
       if (this.#isLoss(item, side)) this.#plan.losses[side].push(item)
@@ -634,13 +636,13 @@ class Planner {
       if (this.#rules.writable.local) this.#dropLocalCopy(item)
     } else if (folder) {
       const reason =
-        'it has moved to a place that is not synced, and stays here because of the files in it'
+        'it was moved to a location that is not synced, but is kept here because it contains unsynced files'
       const hasMoved = !isSamePlace(local, remote!) || !this.#isExcluded(item, 'local')
       if (hasMoved && this.#hasUnsynced(item)) this.#plan.obstacles.push({ item, reason })
     } else if (base && isSameContent(remote!, base)) this.#update(item, 'remote')
     else {
       const reason =
-        'it is not selected, and stays here because it differs from the file in the drive'
+        'it is not selected for sync, but is kept here because it differs from the file in the drive'
       this.#plan.obstacles.push({ item, reason })
     }
   }
@@ -715,9 +717,9 @@ class Planner {
   }
 
   #whyNotHere(place: ItemPlace): string | undefined {
-    if (this.#isSkipped(place)) return 'something that is not synced has its name here'
+    if (this.#isSkipped(place)) return 'a local item that is not synced already has this name'
     const problem = this.#rules.nameProblem(place.name)
-    return problem && `this system forbids the name: ${problem}`
+    return problem && `the name is not allowed on this system: ${problem}`
   }
 
   #take(side: Side, { parent, name }: ItemPlace): boolean {
@@ -749,13 +751,16 @@ class Planner {
         const to = { parent: held.parent, name: interimName(head, held.name) }
         this.#act({ type: 'move', item: holder, side, to })
       } else if (held.name !== name) {
-        const reason = `this file system doesn't tell its name from "${held.name}"`
+        const reason = `this file system can't distinguish its name from "${held.name}"`
         obstacles.push({ item, reason })
       } else if (side === this.#conflictSide) {
         this.#wait(item)
         this.#renameForConflict('move', holder, side)
       } else
-        obstacles.push({ item, reason: 'something that is not synced has its name in the cluster' })
+        obstacles.push({
+          item,
+          reason: 'an item in the drive that is not synced already has this name',
+        })
     }
   }
 

@@ -6,18 +6,18 @@ import type { PREFIX } from '../../metadata/index.js'
 
 /** Everything that a vault does not back up. `vault rebuild` prints this list. */
 export const NOT_IN_A_VAULT = {
-  trash: 'the trash, undo, and earlier versions of files outside of buckets with versioning',
-  states: 'earlier states for ls --at; vault restore --at reads those that are snapshots',
+  trash: 'the trash, undo, and earlier versions of files outside versioned buckets',
+  states: 'earlier states for ls --at; vault restore --at can read the ones that have a snapshot',
   pins: 'pins and published files that have no path',
   uploads: 'unfinished uploads, open files and their locks',
   logins: 'passwords, passkeys and logins',
   tokens: 'tokens, share links and paired devices',
-  s3Access: 'S3 keys and public rights of buckets',
+  s3Access: 'S3 keys and public access to buckets',
   stars: 'stars',
   audit: 'the audit log',
-  historyProtection: 'the lock and the key of the history',
-  members: 'members, invitations, the settings of nodes and the certificate authority',
-  alerts: 'the mail and the webhook for alerts',
+  historyProtection: 'the history lock and the history key',
+  members: 'members, invitations, node settings and the certificate authority',
+  alerts: 'the email and webhook settings for alerts',
   otherVaults: 'other vaults',
 } as const
 

@@ -38,7 +38,7 @@ export async function wrapKey({ secret }: HistoryKey, recipient: string): Promis
   try {
     encrypter.addRecipient(recipient)
   } catch (cause) {
-    throw new DpsError('INVALID_ARGUMENT', 'the recipient is not a public key of age', { cause })
+    throw new DpsError('INVALID_ARGUMENT', 'the recipient is not a valid age public key', { cause })
   }
   return encrypter.encrypt(Buffer.concat([secret, Buffer.from(JSON.stringify(OWN_STAMP))]))
 }

@@ -112,7 +112,7 @@ export function decodeBlocks(bytes: Buffer): string[] {
   try {
     return NOTES.parse(JSON.parse(bytes.toString()))
   } catch (cause) {
-    throw damagedObject('a list of blocks', cause)
+    throw damagedObject('a list of history blocks', cause)
   }
 }
 

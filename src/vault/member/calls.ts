@@ -81,7 +81,7 @@ export class WriterClient implements Part {
     )
     const bytes = body.slice()
     if (Buffer.compare(sha256(bytes), digest) === 0) return bytes
-    throw new DpsError('DATA_LOSS', `${writer} has sent wrong bytes from the vault '${name}'`)
+    throw new DpsError('DATA_LOSS', `${writer} sent damaged data from the vault '${name}'`)
   }
 
   /** Runs a task on the writer, and waits up to a day for its report. */

@@ -60,7 +60,8 @@ async function until<T>(
 ): Promise<T> {
   signal?.throwIfAborted()
   const ending = new AbortController()
-  const end = () => ending.abort(signal?.reason ?? new DpsError('CANCELLED', 'it is cold now'))
+  const end = () =>
+    ending.abort(signal?.reason ?? new DpsError('CANCELLED', 'the file moved to cold storage'))
   const look = async () => isOver() && end()
   // `isOver` throws if the state has been closed.
   const timer = setInterval(() => look().catch(() => {}), COOLED_POLL_MS)
@@ -231,7 +232,7 @@ export class VaultReads {
     if (cause?.reason === 'OTHER_KEY')
       throw new DpsError(
         'UNAVAILABLE',
-        `the file is only in the vault '${name}', and a part of it may be encrypted with a key that only another cluster has`,
+        `the file is only in the vault '${name}', and part of it may be encrypted with a key that only another cluster has`,
         {
           cause,
           reason: cause.reason,
@@ -243,8 +244,8 @@ export class VaultReads {
     // vault is.
     const what =
       cause?.code === 'DATA_LOSS'
-        ? 'a part of it is missing or damaged there'
-        : "that can't be reached now"
+        ? 'part of it is missing or damaged there'
+        : 'that vault is currently unreachable'
     throw new DpsError(
       isLost ? 'DATA_LOSS' : 'UNAVAILABLE',
       `the file is only in the vault '${name}', and ${what}`,
@@ -305,7 +306,7 @@ export class VaultReads {
       if (isMissing && (await repository.store.patience.briefly(isLockedOut, options)))
         throw new DpsError(
           'UNAVAILABLE',
-          `the vault '${vault.name}' has packs of another cluster`,
+          `the vault '${vault.name}' contains data written by another cluster`,
           {
             cause: error,
             reason: 'OTHER_KEY',

@@ -39,8 +39,8 @@ export function isWriting(task: VaultTask): boolean {
  * cluster was rebuilt from it.
  */
 export function onlyReads(name: string): DpsError {
-  return new DpsError('FAILED_PRECONDITION', `this cluster only reads the vault '${name}'`, {
-    hint: `if the former cluster is gone for good, run: dps-node vault take-over ${name}`,
+  return new DpsError('FAILED_PRECONDITION', `the vault '${name}' is read-only for this cluster`, {
+    hint: `if the previous cluster is permanently gone, run: dps-node vault take-over ${name}`,
   })
 }
 

@@ -242,8 +242,8 @@ export class VaultSetup {
       const objects = new VaultObjects({ store, location, landmarks: async () => [] })
       for (const folder of VAULT_FOLDERS) {
         if ((await objects.list(folder, options)).length === 0) continue
-        throw new DpsError('ALREADY_EXISTS', `there is a vault at ${location} already`, {
-          hint: `choose another place. If the vault is this cluster's, go on with it: dps-node vault take-over ${name} LOCATION`,
+        throw new DpsError('ALREADY_EXISTS', `there is already a vault at ${location}`, {
+          hint: `choose another location. If the vault belongs to this cluster, continue using it with: dps-node vault take-over ${name} LOCATION`,
         })
       }
       objects.checkAllSeen()
@@ -393,7 +393,7 @@ export class VaultSetup {
     const hasOverflowed = (content: ContentRecord) =>
       content.vault === name && coldRuleOf(view, content)?.afterMs === Number.POSITIVE_INFINITY
     if (!(await coldBytesExceed(view, freeBytes, hasOverflowed, options))) return
-    const message = `the files that have moved to '${name}' would come back, and the nodes have room for only ${humanBytes(freeBytes)}`
+    const message = `the files that were moved to '${name}' would have to move back, but the nodes have only ${humanBytes(freeBytes)} of free space`
     throw new DpsError('RESOURCE_EXHAUSTED', message, {
       hint: `add a disk, or delete files and empty the trash; see: dps-node vault status ${name}`,
     })
@@ -415,7 +415,7 @@ export class VaultSetup {
         'FAILED_PRECONDITION',
         `the policy '${policy}' keeps cold files in the vault '${name}'`,
         {
-          hint: `set it without --cold-after, which brings them back; see: dps-node policy show ${policy}`,
+          hint: `set the policy without --cold-after to bring the files back; see: dps-node policy show ${policy}`,
         },
       )
     }
@@ -469,7 +469,7 @@ export class VaultSetup {
           throw partialCopy(name, access, unknown)
         if (unknown)
           throw new DpsError('FAILED_PRECONDITION', `the vault has ${unknownText(unknown)}`, {
-            hint: 'rebuild from that one on a new node. To go on without its changes: --force',
+            hint: 'rebuild from that snapshot on a new node. To continue without its changes: --force',
           })
       }
       const found = await this.#stateOf(vault)
@@ -506,7 +506,7 @@ export class VaultSetup {
       if (!choice.snapshotId) {
         if (vault.formatError && vault.unreadable.length > 0) throw vault.formatError
         vault.checkAllSeen(
-          'try again later. If the store withholds this for good, choose a snapshot: --snapshot ID',
+          'try again later. If the store keeps refusing, choose a snapshot: --snapshot ID',
         )
       }
       const snapshot = vault.choose(choice)
@@ -681,9 +681,9 @@ function checkSettings({ limitBytesPerSecond, lockMs, login: _, ...texts }: Vaul
     (limitBytesPerSecond > 0 &&
       limitBytesPerSecond < LIMIT_BYTES_MIN &&
       'the limit must be at least 1 KiB per second') ||
-    (lockMs > LOCK_MS_MAX && 'a lock can last at most 366 days; it is renewed by itself') ||
+    (lockMs > LOCK_MS_MAX && 'a lock can last at most 366 days; it is renewed automatically') ||
     (JSON.stringify(texts).length > SETTINGS_CHARS_MAX &&
-      'the paths and certificates of a vault can have at most 16 KiB')
+      'the paths and certificates of a vault must not exceed 16 KiB in total')
   if (problem) throw new DpsError('INVALID_ARGUMENT', problem)
 }
 
@@ -732,7 +732,7 @@ function exclusionsOf(
     if (statEntry(view, placeOf(excluded)).kind !== 'directory')
       throw new DpsError('INVALID_ARGUMENT', `${excluded} is not a folder or a bucket`)
     if (!canExclude({ paths }, excluded)) {
-      const message = `${excluded} needs no exclusion, because the vault backs up only ${paths.join(', ')}`
+      const message = `${excluded} doesn't need to be excluded, because the vault backs up only ${paths.join(', ')}`
       throw new DpsError('INVALID_ARGUMENT', message)
     }
   }
@@ -750,8 +750,8 @@ async function checkMayExclude(view: View): Promise<void> {
   if ((await listNodes(view)).filter(({ state }) => state !== 'removed').length <= 1) return
   throw new DpsError(
     'FAILED_PRECONDITION',
-    "some members of the cluster run an older dps-node, which can't exclude folders from a vault",
-    { hint: 'see which ones must be updated: dps-node cluster status' },
+    "some nodes run an older version of dps-node, which can't exclude folders from a vault",
+    { hint: 'see which nodes need an update: dps-node cluster status' },
   )
 }
 
@@ -786,8 +786,8 @@ function checkIsOutside(view: View, location: string, { name }: NewObject): void
     }
   }
   if (!paths.some(exists)) return
-  throw new DpsError('INVALID_ARGUMENT', `${location} is in this cluster itself`, {
-    hint: 'choose a store that is somewhere else',
+  throw new DpsError('INVALID_ARGUMENT', `${location} is stored in this cluster itself`, {
+    hint: 'choose a location outside this cluster',
   })
 }
 
@@ -810,7 +810,7 @@ async function tryStore(
       .onlyBlob(object.name, options)
       .catch(unlessDamaged)
       .finally(() => reader.close())
-    if (bytes === undefined) throw notKept(location, 'a trial object')
+    if (bytes === undefined) throw notKept(location, 'a test object')
     if (isLocked) await lockKey(store, stored.name, store.now() + MINUTE_MS, options)
   } finally {
     await discardSetupObject(store, stored).catch(() => {})
@@ -831,9 +831,9 @@ async function lockKey(
   if (version?.versionId !== undefined) return store.lock(version, untilMs, options)
   throw new DpsError(
     'FAILED_PRECONDITION',
-    "objects can't be locked: the store lists no versions",
+    "objects can't be locked: the store doesn't list object versions",
     {
-      hint: 'use a bucket that was created with Object Lock, and a key that may list versions',
+      hint: 'use a bucket that was created with Object Lock, and an access key that is allowed to list versions',
     },
   )
 }
@@ -849,7 +849,7 @@ async function checkAccess(
     const key = (await store.list('keys/', options)).find((each) => own.includes(each.name))
     if (key === undefined) {
       throw new DpsError('NOT_FOUND', `the vault '${name}' is not at ${location}`, {
-        hint: 'copy all of its folders there first',
+        hint: 'copy all folders of the vault there first',
       })
     }
     if (lockMs > 0 && !isReadOnly) await lockKey(store, key.name, store.now() + lockMs, options)
@@ -871,8 +871,8 @@ async function checkBelongs(
   const same = known.find(({ settings }) => settings.recipient === vault.recipient)
   if (former !== same) {
     const what = same
-      ? `the cluster has this vault as '${same.name}'`
-      : `these are not the words of the vault '${name}'`
+      ? `the cluster already uses this vault under the name '${same.name}'`
+      : `these words don't belong to the vault '${name}'`
     throw new DpsError('FAILED_PRECONDITION', what)
   }
   const [oldest] = vault.snapshots
@@ -880,8 +880,8 @@ async function checkBelongs(
   await vault.repository.refresh(options)
   const [first] = await vault.repository.chainOf(oldest, options)
   if (blockHash(parseNote(first!).text) === blockAt(view, 1)?.hash) return
-  throw new DpsError('FAILED_PRECONDITION', 'the vault has the files of another cluster', {
-    hint: 'bring that cluster back on a new node: dps-node vault rebuild LOCATION',
+  throw new DpsError('FAILED_PRECONDITION', 'the vault contains the files of another cluster', {
+    hint: 'restore that cluster on a new node: dps-node vault rebuild LOCATION',
   })
 }
 
@@ -892,13 +892,13 @@ async function checkBelongs(
  */
 function partialCopy(name: string, { settings }: Access, unknown?: VaultSnapshot): DpsError {
   const also = unknown ? `. It also has ${unknownText(unknown)}` : ''
-  const losses = `${unknown ? 'those changes and ' : ''}any cold files that it lacks`
-  const message = `${settings.location} lacks packs or parts of them, or is an older copy, and the vault has cold files${also}`
+  const losses = `${unknown ? 'those changes and ' : ''}any cold files that are missing from it`
+  const message = `${settings.location} is an incomplete or older copy of the vault, and the vault has cold files${also}`
   return new DpsError('FAILED_PRECONDITION', message, {
-    hint: `copy the rest of it first. If there is no better copy, take it, and give up ${losses}: dps-node vault take-over ${name} LOCATION --force`,
+    hint: `finish copying the vault first. If there is no better copy, use this one and give up ${losses}: dps-node vault take-over ${name} LOCATION --force`,
   })
 }
 
 function unknownText({ block }: VaultSnapshot): string {
-  return `a snapshot of ${new Date(block.timeMs).toISOString()}, whose changes this cluster lacks`
+  return `a snapshot from ${new Date(block.timeMs).toISOString()} with changes that this cluster doesn't have`
 }

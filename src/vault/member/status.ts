@@ -35,12 +35,12 @@ const LOST_BRANCH = 'lost-branch'
 const NESTED_VAULT = 'nested-vault'
 
 const PURPOSES: Record<VaultTask, string> = {
-  backup: 'take a copy',
-  recall: 'bring files back',
+  backup: 'store a backup',
+  recall: 'return files to the drive',
   lock: 'renew its locks',
-  cool: 'take cold files',
-  prune: 'free space',
-  check: 'try a restore',
+  cool: 'accept cold files',
+  prune: 'free up space',
+  check: 'complete a test restore',
 }
 
 /** Returns the summary of a vault for `status` and dashboards. A timestamp of 0 means "never". */
@@ -126,11 +126,11 @@ export function vaultAlerts(view: Getter, vault: VaultRecord, nowMs: number): Al
   const what = coldFiles > 0 ? plural(coldFiles, 'cold file') : 'parts of files'
   const cold = hasCold ? ` It has the only copy of ${what}.` : ''
   const copy = complete
-    ? `Its newest complete copy is of ${minuteOf(complete.timeMs)}`
-    : 'It has no complete copy'
+    ? `Its newest complete backup is from ${minuteOf(complete.timeMs)}`
+    : 'It has no complete backup'
   const [failure] = state.failures
   if (failure !== undefined) {
-    const message = `has failed to ${PURPOSES[failure.task as VaultTask]}: ${failure.message.replace(/\.$/, '')}.${cold} ${copy}`
+    const message = `failed to ${PURPOSES[failure.task as VaultTask]}: ${failure.message.replace(/\.$/, '')}.${cold} ${copy}`
     add(
       'failure',
       message,
@@ -145,44 +145,50 @@ export function vaultAlerts(view: Getter, vault: VaultRecord, nowMs: number): Al
   const { lost } = coldHealthOf(view, [vault])
   if (lost > 0) {
     const hint =
-      'if it is an older copy, connect the right disk. List the files: dps-node repair ls'
+      'if this is an older copy of the vault, connect the right disk. To list the affected files, run: dps-node repair ls'
     add('lost', `has lost the only copy of ${plural(lost, 'cold file')}`, hint, true)
   }
   if (damage !== undefined) {
     const isMended = damage.isTreated && !damage.hasLosses
     const hasFailed = state.failures.some(({ task }) => task === 'backup')
-    const mended = hasFailed ? 'had a fault' : 'had a fault, and has got again what the cluster has'
+    const mended = hasFailed
+      ? 'had a fault'
+      : 'had a fault and was repaired with the data that the cluster still has'
     const what = isMended ? mended : 'is damaged'
     add(
       'damage',
       `${what}: ${damage.message}`,
-      `check all of it: dps-node vault check ${name} --all`,
+      `check the whole vault: dps-node vault check ${name} --all`,
       damage.hasLosses,
     )
   }
   if (settings.isReadOnly) {
-    const hint = `if the former cluster is gone for good, run: dps-node vault take-over ${name}`
+    const hint = `if the previous cluster is permanently gone, run: dps-node vault take-over ${name}`
     add(
       'read-only',
-      `gets no new copies${settings.lockMs > 0 ? ' and no new locks' : ''} from this cluster, which was rebuilt from it${settings.isOverflow ? '. No files move there, so writes stop when the disks are full' : ''}`,
+      `receives no new backups${settings.lockMs > 0 ? ' or lock renewals' : ''} from this cluster, which was rebuilt from it${settings.isOverflow ? '. No files are moved there, so writes will fail when the disks are full' : ''}`,
       hint,
     )
   } else if (newest !== undefined && newest.missing > 0) {
     add(
       'incomplete',
-      `lacks files or folders in its newest snapshot (${newest.missing}). ${copy}`,
+      `is missing files or folders in its newest snapshot (${newest.missing} in total). ${copy}`,
       `list them: dps-node vault run ${name}`,
     )
   } else if (failure === undefined && nowMs - (waitingSinceMs(view, vault) ?? nowMs) > BEHIND_MS) {
     add(
       'behind',
       `is more than a day behind. ${copy}`,
-      `see what it does: dps-node vault status ${name}`,
+      `see what it is doing: dps-node vault status ${name}`,
     )
   }
   if (nowMs - (checkedAtMs || state.addedAtMs) > CHECK_EVERY_MS + CHECK_GRACE_MS) {
     const since = checkedAtMs > 0 ? `since ${minuteOf(checkedAtMs)}` : 'yet'
-    add('unchecked', `has had no trial restore ${since}`, `try one: dps-node vault check ${name}`)
+    add(
+      'unchecked',
+      `has not had a test restore ${since}`,
+      `run one with: dps-node vault check ${name}`,
+    )
   }
   if (warning !== undefined) {
     const { location, endpoint, region, ca } = settings
@@ -205,9 +211,9 @@ export function vaultAlerts(view: Getter, vault: VaultRecord, nowMs: number): Al
     )
     add(
       NESTED_VAULT,
-      `backs up what looks like another vault, in ${nested.join(', ')}. If two drives back up each other's vaults, both grow without end`,
+      `backs up what looks like another vault, in ${nested.join(', ')}. If two drives back up each other's vaults, both will grow endlessly`,
       hasCold || settings.isOverflow
-        ? "a vault that takes cold files can't use --except, so move the other vault off this drive"
+        ? "a vault that stores cold files can't use --except, so move the other vault off this drive"
         : `if you don't need a backup of anything there, exclude it: dps-node vault set ${name} ${flags.join(' ')}`,
     )
   }
@@ -220,12 +226,14 @@ export function vaultAlerts(view: Getter, vault: VaultRecord, nowMs: number): Al
  */
 export function shortcomingOf(view: Getter, { name, settings, state }: VaultRecord): string {
   const reason =
-    (settings.isOverflow && 'is the overflow, and no backup of the files that move there') ||
-    (hasColdContents(view, name) && 'has the only copy of cold files, and is no backup of them') ||
-    (state.isOnOwnDisk && 'is on a disk of the node itself: if that fails, both are gone') ||
-    (state.complete === undefined && 'has no complete copy yet') ||
+    (settings.isOverflow &&
+      'is the overflow, so it is not a backup of the files that are moved there') ||
+    (hasColdContents(view, name) &&
+      'has the only copy of cold files, so it is not a backup of them') ||
+    (state.isOnOwnDisk && 'is on the same disk as your files. If that disk fails, you lose both') ||
+    (state.complete === undefined && 'has no complete backup yet') ||
     (!(settings.paths.includes('/') && state.complete?.paths.includes('/')) &&
-      'has only some of the folders')
+      'backs up only some folders')
   return reason ? `The vault ${name} ${reason}.` : ''
 }
 
@@ -285,12 +293,12 @@ export function vaultMetrics(
   )
   gauge(
     'dps_vault_behind_seconds',
-    'Age of the oldest seal that no complete snapshot has',
+    'Age of the oldest sealed change that is not in a complete snapshot',
     (vault, view) => Math.max(0, nowMs() - (waitingSinceMs(view, vault) ?? Infinity)) / 1000,
   )
   gauge(
     'dps_vault_checked_timestamp_seconds',
-    'Time of the last trial restore; 0 if there was none',
+    'Time of the last test restore; 0 if there was none',
     ({ state }) => state.checkedAtMs / 1000,
   )
   gauge(
@@ -305,21 +313,21 @@ export function vaultMetrics(
   )
   gauge(
     'dps_vault_cold_lost_files',
-    'Number of cold files of the vault that no vault can restore',
+    'Number of cold files in the vault that cannot be restored from any vault',
     (vault, view) => coldHealthOf(view, [vault]).lost,
   )
   gauge(
     'dps_vault_cold_unavailable_files',
-    'Number of cold files that the vault does not deliver now, and that are not known to be lost',
+    'Number of cold files that currently cannot be read from the vault, but are not known to be lost',
     (vault, view) => coldHealthOf(view, [vault]).unavailable,
   )
   for (const [name, field, what] of [
-    ['write_requests', 'writeRequests', 'Requests that have changed the store'],
+    ['write_requests', 'writeRequests', 'Write requests sent to the store'],
     ['uploaded_bytes', 'uploadedBytes', 'Bytes sent to the store'],
-    ['read_requests', 'readRequests', 'Requests that have read or listed the store'],
+    ['read_requests', 'readRequests', 'Read and list requests sent to the store'],
     ['downloaded_bytes', 'downloadedBytes', 'Bytes received from the store'],
   ] as const) {
-    const help = `${what} in this month (UTC), by all members together`
+    const help = `${what} this month (UTC), summed over all members`
     gauge(`dps_vault_month_${name}`, help, (vault) => trafficOf(vault)[field])
   }
   gauge(
@@ -335,8 +343,8 @@ export function vaultMetrics(
  */
 export function absenceOfFolder(view: Getter, { name, writer }: VaultRecord) {
   const { name: node, state = 'removed' } = readNode(view, writer) ?? {}
-  const move = `bring the folder to another node, and run there: dps-node vault set ${name} --location FOLDER`
+  const move = `move the folder to another node and run this there: dps-node vault set ${name} --location FOLDER`
   const [absence, hint] =
-    state === 'removed' ? ['no longer a member', move] : ['away', `start that node, or ${move}`]
-  return { what: `is a folder of ${node || 'a node'}, which is ${absence}`, hint }
+    state === 'removed' ? ['no longer a member', move] : ['offline', `start that node, or ${move}`]
+  return { what: `is a folder on ${node || 'a node'}, which is ${absence}`, hint }
 }

@@ -176,7 +176,7 @@ export class VaultWriter {
     this.#worker = new PacedWorker({ ...systemTime, log }, (signal) => this.#step({ signal }), {
       name: `vault-${name}`,
       slowsWhenIdle: true,
-      onError: (err) => log.debug({ vault: name, err }, 'could not work on the vault'),
+      onError: (err) => log.debug({ vault: name, err }, 'could not run vault tasks'),
     })
   }
 
@@ -421,7 +421,7 @@ export class VaultWriter {
       outcome = toDpsError(error).code
       ending.signal.throwIfAborted()
       if (job.dryRun) throw error
-      log.warn({ vault: vault.name, task, err: error }, 'a task of the vault has failed')
+      log.warn({ vault: vault.name, task, err: error }, 'vault task failed')
       const { code, message, hint = '' } = toDpsError(error)
       const forRoomMs = code === 'UNAVAILABLE' ? AWAY_RETRY_MS_MAX : MINUTE_MS
       this.#pause(task, job.makesRoom ? forRoomMs : RETRY_MS_MAX)
@@ -483,7 +483,7 @@ export class VaultWriter {
    */
   #noteOutage({ task, ending }: Job, turn: VaultTurn, error: DpsError | undefined): void {
     const message = error?.message.slice(0, MESSAGE_CHARS_MAX) ?? ''
-    const hint = 'it goes on by itself when the store is back'
+    const hint = 'it will resume automatically when the store is reachable again'
     const outage = { task, message, hint, isUnreadable: true, refused: '', isWaiting: true }
     turn
       .noteFailures((failures) => {
@@ -506,7 +506,7 @@ export class VaultWriter {
       // If the repository was reopened, other tasks have used a different instance, so this task
       // can't find out which objects they need.
       if ((await this.#components.repositories.of(vault)) !== turn.repository)
-        throw new DpsError('ABORTED', 'the index of the vault was opened anew', {
+        throw new DpsError('ABORTED', 'the local index of the vault had to be reopened', {
           hint: 'try again',
         })
       this.#bePatient(job, turn, { isResumed: true })
@@ -590,12 +590,12 @@ export class VaultWriter {
 }
 
 function settingsChanged(): DpsError {
-  return new DpsError('ABORTED', 'the settings of the vault have changed', { hint: 'try again' })
+  return new DpsError('ABORTED', 'the vault settings have changed', { hint: 'try again' })
 }
 
 /** Creates the error for a request to a node that is no longer the vault's writer. */
 export function notWriter(name: string): DpsError {
-  return new DpsError('UNAVAILABLE', `this node no longer writes the vault '${name}'`, {
+  return new DpsError('UNAVAILABLE', `this node no longer manages the vault '${name}'`, {
     hint: 'try again',
   })
 }

@@ -235,9 +235,12 @@ export class VaultObjects {
     await this.#set([...gone].map((name) => [name, []]))
     const omitted = unlisted.find((name) => !gone.has(name))
     if (omitted === undefined) return
-    throw refusal(`${this.#components.location} lists only some objects: it has ${omitted} too`, {
-      hint: 'if this lasts, tell the provider. Nothing is deleted meanwhile',
-    })
+    throw refusal(
+      `${this.#components.location} returned an incomplete listing: ${omitted} exists, but was not listed`,
+      {
+        hint: 'if this persists, contact the provider. Nothing will be deleted in the meantime',
+      },
+    )
   }
 
   /** Records the versions of objects. An empty list means that the object is gone. */
@@ -281,7 +284,7 @@ export class VaultObjects {
     }
     if (landmarks.length === 0) return
     throw new DpsError('UNAVAILABLE', `the vault is not at ${this.#components.location}`, {
-      hint: 'connect its disk. If it has moved, say where: dps-node vault set NAME --location PLACE',
+      hint: 'connect its disk. If it has moved, set the new location: dps-node vault set NAME --location PLACE',
     })
   }
 
@@ -418,7 +421,7 @@ function idsOf(versions: readonly StoredVersion[]): string {
 
 /** Creates the error for data that the store acknowledged, but that can't be read back. */
 export function notKept(location: string, what: string): DpsError {
-  return new DpsError('UNAVAILABLE', `${location} has accepted ${what}, but doesn't send it back`, {
-    hint: 'if this happens again, tell the provider, or use another store',
+  return new DpsError('UNAVAILABLE', `${location} accepted ${what}, but it can't be read back`, {
+    hint: 'if this happens again, contact the provider or use a different store',
   })
 }

@@ -442,7 +442,8 @@ export class PackReader {
 
   async #keyOf({ name, keyId }: ObjectEnvelope): Promise<HistoryKey> {
     const key = await this.#components.keyOf(keyId)
-    if (key === undefined) throw new DpsError('DATA_LOSS', `the key of ${name} is missing`)
+    if (key === undefined)
+      throw new DpsError('DATA_LOSS', `the encryption key for ${name} is missing`)
     return key
   }
 

@@ -80,8 +80,8 @@ export class RunThreads {
     const worker = new Worker(this.#path, { execArgv: [], env: {} })
     const waiting: Thread['waiting'] = []
     worker.on('message', (blobs) => waiting.shift()?.(blobs))
-    worker.on('error', ({ message }: Error) => this.#fail(`a thread has failed: ${message}`))
-    worker.on('exit', () => this.#fail('a thread has ended'))
+    worker.on('error', ({ message }: Error) => this.#fail(`a worker thread failed: ${message}`))
+    worker.on('exit', () => this.#fail('a worker thread exited unexpectedly'))
     return { worker, waiting }
   }
 

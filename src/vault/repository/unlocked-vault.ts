@@ -163,12 +163,12 @@ export class UnlockedVault {
     repository.checkAllSeen()
     if (foreignKeys.length === 0) {
       throw new DpsError('NOT_FOUND', `there is no vault at ${location}`, {
-        hint: 'give the place that has the folders keys, packs and snapshots',
+        hint: 'specify the location that contains the folders keys, packs and snapshots',
       })
     }
     if (!isIntact)
       throw new DpsError('DATA_LOSS', `the keys of the vault at ${location} are damaged`)
-    throw new DpsError('PERMISSION_DENIED', `these words don't open the vault at ${location}`, {
+    throw new DpsError('PERMISSION_DENIED', `these words don't unlock the vault at ${location}`, {
       hint: 'each vault has its own 24 words',
     })
   }
@@ -187,7 +187,7 @@ export class UnlockedVault {
     return [
       ...new Set([...this.repository.blindSpots.values()].map(({ message }) => message)),
       ...[...this.#refused].map(([name, { message }]) =>
-        lacking(name, `can't be read now (${message})`),
+        lacking(name, `can't be read right now (${message})`),
       ),
       ...this.unreadable.map((name) => lacking(name, why)),
     ]
@@ -224,12 +224,15 @@ export class UnlockedVault {
     }
     this.checkAllSeen()
     const [oldest] = this.snapshots
-    if (oldest === undefined)
-      throw new DpsError('NOT_FOUND', 'the vault has no snapshot that can be read')
+    if (oldest === undefined) throw new DpsError('NOT_FOUND', 'the vault has no readable snapshots')
     const since = new Date(oldest.block.timeMs).toISOString()
-    throw new DpsError('NOT_FOUND', `the vault has no such snapshot; its oldest is of ${since}`, {
-      hint: 'list them with: dps-node vault snapshots LOCATION',
-    })
+    throw new DpsError(
+      'NOT_FOUND',
+      `the vault has no such snapshot; its oldest one is from ${since}`,
+      {
+        hint: 'list them with: dps-node vault snapshots LOCATION',
+      },
+    )
   }
 
   /**
@@ -308,7 +311,7 @@ export class UnlockedVault {
       await repository.checkInPlace(options).catch(() => {
         throw new DpsError('UNAVAILABLE', cause.message, {
           cause,
-          hint: 'repeat the command later',
+          hint: 'try again later',
         })
       })
       throw cause

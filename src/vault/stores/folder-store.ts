@@ -86,7 +86,7 @@ export class FolderStore implements DeletingStore {
     return this.#send({ signal }, async () => {
       const names = needsEmptyFolder ? await readdir(this.#root).catch(unlessMissing) : []
       if (names?.some((name) => !OWN_NAMES.includes(name))) {
-        throw new DpsError('FAILED_PRECONDITION', `${this.#root} has other files`, {
+        throw new DpsError('FAILED_PRECONDITION', `${this.#root} already contains other files`, {
           hint: `choose an empty folder, or a new one like ${join(this.#root, 'vault')}`,
         })
       }
@@ -154,7 +154,7 @@ export class FolderStore implements DeletingStore {
     const refused = (cause: Error) => {
       throw refusal(`${path} can't be read: ${cause.message}`, {
         cause,
-        hint: 'check its permissions, the cable and the disk. If only this file stays unreadable, move it out of the vault: the next backup replaces what the cluster still has',
+        hint: 'check its permissions, the cable and the disk. If only this file stays unreadable, move it out of the vault: the next backup will replace the data that the cluster still has',
       })
     }
     const read = async (moved: Moved) => {
@@ -168,7 +168,7 @@ export class FolderStore implements DeletingStore {
           const { bytesRead } = await file.read(bytes, at - start, length, at).catch(refused)
           moved()
           if (bytesRead === 0)
-            throw new DpsError('DATA_LOSS', `${name} is damaged: it is too short`)
+            throw new DpsError('DATA_LOSS', `${name} is damaged: it is truncated`)
           at += bytesRead
         }
         this.patience.noteRead()
@@ -224,9 +224,13 @@ export class FolderStore implements DeletingStore {
 
   /** Always throws FAILED_PRECONDITION, because folders don't support Object Lock. */
   async lock(): Promise<void> {
-    throw new DpsError('FAILED_PRECONDITION', 'a folder has no Object Lock', {
-      hint: 'use an S3 store, or leave out --lock',
-    })
+    throw new DpsError(
+      'FAILED_PRECONDITION',
+      'Object Lock is not available for a vault in a folder',
+      {
+        hint: 'use an S3 store, or omit --lock',
+      },
+    )
   }
 
   /** Returns this machine's time, because a folder has no clock of its own. */
@@ -283,9 +287,9 @@ export class FolderStore implements DeletingStore {
     const silence = watchSilence(() => {
       this.#hanging.add(silence)
       this.#answering.abort(
-        new DpsError('UNAVAILABLE', `${this.#root} does not answer`, {
+        new DpsError('UNAVAILABLE', `${this.#root} is not responding`, {
           cause: { code: 'ETIMEDOUT' },
-          hint: 'check its cable, its power or its server',
+          hint: 'check the cable, the power supply or the file server',
         }),
       )
     })
@@ -306,20 +310,20 @@ export class FolderStore implements DeletingStore {
       if (errno === 'ENOSPC' || errno === 'EDQUOT') {
         throw new StoreFullError(`${this.#root} is full`, {
           cause,
-          remedy: 'make room on its disk',
+          remedy: 'make more space available on its disk',
         })
       }
       if (code === 'PERMISSION_DENIED') {
-        const hint = 'give the user that runs the node the right to read and write there'
+        const hint = 'give the user that runs the node read and write access to that folder'
         throw new DpsError(code, `${this.#root} can't be used: ${message}`, { cause, hint })
       }
-      const what = code === 'NOT_FOUND' ? 'is not there' : `can't be used: ${message}`
+      const what = code === 'NOT_FOUND' ? 'was not found' : `can't be used: ${message}`
       throw new DpsError('UNAVAILABLE', `${this.#root} ${what}`, {
         cause,
         hint:
           errno === 'EROFS'
-            ? 'mount its disk for writing. The system may have made it read-only after an error: then check the disk first'
-            : 'connect and mount its disk. A bucket is written as s3://BUCKET/PREFIX',
+            ? 'mount its disk read-write. If the system made it read-only after an error, check the disk first'
+            : 'connect and mount its disk. To use a bucket, write it as s3://BUCKET/PREFIX',
       })
     }
   }

@@ -20,22 +20,25 @@ export async function openStore(
   const [, bucket, path = ''] = /^s3:\/\/([\w.-]+)(?:\/(.*))?$/.exec(location) ?? []
   const names = path.split('/').filter((name) => name !== '')
   if (bucket === undefined || names.some((name) => /^\.\.?$|\p{Cc}/u.test(name))) {
-    throw new DpsError('INVALID_ARGUMENT', `'${location}' is not the location of a vault`, {
-      hint: 'give s3://BUCKET/PREFIX, or a folder. The server is named with: --endpoint URL',
+    throw new DpsError('INVALID_ARGUMENT', `'${location}' is not a valid vault location`, {
+      hint: 'use s3://BUCKET/PREFIX or a folder. Specify the server with: --endpoint URL',
     })
   }
   const url = URL.parse(endpoint)
   if (endpoint !== '' && (!/^https?:$/.test(url?.protocol ?? '') || url?.username !== '')) {
     throw new DpsError(
       'INVALID_ARGUMENT',
-      'the endpoint must begin with https:// or http://, and contain no login',
+      'the endpoint must start with https:// or http:// and must not contain credentials',
       {
         hint: 'for example: --endpoint https://s3.example.com',
       },
     )
   }
   if (address.ca !== '' && !address.ca.includes('-----BEGIN CERTIFICATE-----')) {
-    throw new DpsError('INVALID_ARGUMENT', 'the certificate authority is no certificate in PEM')
+    throw new DpsError(
+      'INVALID_ARGUMENT',
+      'the certificate authority must be a certificate in PEM format',
+    )
   }
   if (!login?.accessKeyId || !login.secretAccessKey) {
     throw new DpsError('INVALID_ARGUMENT', `${location} needs an access key`, {

@@ -169,5 +169,5 @@ export class Patience {
 }
 
 function noticeOf({ message }: DpsError): string {
-  return `${message}; trying again for up to ${PATIENCE_MS / MINUTE_MS} minutes`
+  return `${message}; retrying for up to ${PATIENCE_MS / MINUTE_MS} minutes`
 }

@@ -254,7 +254,10 @@ export class S3Store implements DeletingStore {
 
   #advanced(before: object, next: object): object {
     if (JSON.stringify(before) !== JSON.stringify(next)) return next
-    throw new DpsError('UNAVAILABLE', `the listing of ${this.#init.location} does not advance`)
+    throw new DpsError(
+      'UNAVAILABLE',
+      `the listing of ${this.#init.location} keeps returning the same page`,
+    )
   }
 
   /** Looks up one object by requesting its first byte. Returns undefined if it doesn't exist. */
@@ -336,8 +339,8 @@ export class S3Store implements DeletingStore {
       if (filled > from) return
       if (cut && at <= bytes.length) throw cut
       if ((objectBytesOf(answer) ?? end) < end) throw tooShort(object.name)
-      throw refusal(`${this.#init.location} doesn't send the wanted range of ${object.name}`, {
-        hint: 'check whether a proxy answers in place of the store',
+      throw refusal(`${this.#init.location} didn't return the requested range of ${object.name}`, {
+        hint: 'check whether a proxy is responding instead of the store',
       })
     }
     while (filled < bytes.length) {
@@ -355,10 +358,10 @@ export class S3Store implements DeletingStore {
     if (answer.name === 'InvalidRange') return tooShort(name)
     if (answer.$metadata === undefined || toDpsError(cause).code === 'UNAVAILABLE') return cause
     return refusal(
-      `${this.#init.location} refuses a download: ${wordsOf(answer)} (${answer.name})`,
+      `${this.#init.location} refused a download: ${wordsOf(answer)} (${answer.name})`,
       {
         cause,
-        hint: `check the download limit, the rights of the access key, and the storage class of ${name}`,
+        hint: `check the download limit, the permissions of the access key, and the storage class of ${name}`,
       },
     )
   }
@@ -456,7 +459,7 @@ export class S3Store implements DeletingStore {
       if (code === 'UNAVAILABLE') throw cause
       throw new DpsError('FAILED_PRECONDITION', `objects can't be locked: ${message}`, {
         cause,
-        hint: 'use a bucket that was created with Object Lock, and a key that may set retentions',
+        hint: 'use a bucket that was created with Object Lock, and an access key that is allowed to set object retention',
       })
     }
   }
@@ -527,7 +530,7 @@ export class S3Store implements DeletingStore {
   ): Promise<T> {
     for (let failures = 0; ; failures++) {
       const request = childController(signal)
-      const silence = watchSilence(() => request.abort(this.#away('it does not answer')))
+      const silence = watchSilence(() => request.abort(this.#away('it is not responding')))
       let bytes = 0
       const moved: Moved = (pieceBytes = 0) => {
         bytes += pieceBytes
@@ -576,17 +579,17 @@ export class S3Store implements DeletingStore {
     if (/CERT|UNABLE_TO_VERIFY/.test(cause.code ?? '')) {
       const hint =
         cause.code === 'ERR_TLS_CERT_ALTNAME_INVALID'
-          ? 'use a name that is in its certificate'
-          : 'name the certificate authority of the server: --endpoint-ca FILE'
+          ? 'use a host name that its certificate is valid for'
+          : 'specify the certificate authority of the server: --endpoint-ca FILE'
       return new DpsError(
         'FAILED_PRECONDITION',
-        `the server of ${location} is not trusted: ${said}`,
+        `the server for ${location} is not trusted: ${said}`,
         { cause, hint },
       )
     }
-    if (cause.code === 'EPROTO') return this.#away("this port doesn't speak TLS", cause)
+    if (cause.code === 'EPROTO') return this.#away("this port doesn't support TLS", cause)
     if (status === 507 || FULL.test(`${cause.name} ${cause.Reason}`) || FULL_MESSAGE.test(said)) {
-      const remedy = 'give the bucket more room'
+      const remedy = 'give the bucket more space'
       return new StoreFullError(`${location} is full: ${said}`, { cause, remedy })
     }
     const isPassing =
@@ -595,21 +598,28 @@ export class S3Store implements DeletingStore {
     if (isPassing || cause.name === 'RequestTimeout' || cause.code === 'ECONNRESET')
       return this.#away(said, cause)
     if (status === 401 || status === 403) {
-      const hint = 'check the access key, its rights, and the quota of the bucket'
-      return new DpsError('PERMISSION_DENIED', `${location} refuses: ${said}`, { cause, hint })
+      const hint = 'check the access key, its permissions, and the quota of the bucket'
+      return new DpsError('PERMISSION_DENIED', `${location} denied access: ${said}`, {
+        cause,
+        hint,
+      })
     }
     const hint = 'check the endpoint, the region and the name of the bucket'
-    return new DpsError('FAILED_PRECONDITION', `${location} answers ${status}: ${said}`, {
-      cause,
-      hint,
-    })
+    return new DpsError(
+      'FAILED_PRECONDITION',
+      `${location} responded with HTTP ${status}: ${said}`,
+      {
+        cause,
+        hint,
+      },
+    )
   }
 
   #away(why: string, cause?: unknown): DpsError {
     const { location, endpoint } = this.#init
     return new DpsError(
       'UNAVAILABLE',
-      `${location} at ${endpoint || 'AWS'} can't be reached: ${why}`,
+      `${location} at ${endpoint || 'AWS'} is unreachable: ${why}`,
       {
         cause,
         hint: 'check the network and the endpoint',
@@ -682,7 +692,7 @@ function objectBytesOf({
 }
 
 function tooShort(name: string): DpsError {
-  return new DpsError('DATA_LOSS', `${name} is damaged: it is too short`)
+  return new DpsError('DATA_LOSS', `${name} is damaged: it is truncated`)
 }
 
 function isDenied(error: unknown): boolean {

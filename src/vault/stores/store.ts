@@ -24,7 +24,7 @@ export class StoreFullError extends DpsError {
   readonly remedy: string
 
   constructor(message: string, { cause, remedy }: { cause: unknown; remedy: string }) {
-    const hint = `${remedy}, or free some: dps-node vault prune`
+    const hint = `${remedy}, or remove unneeded data: dps-node vault prune`
     super('RESOURCE_EXHAUSTED', message, { cause, hint })
     this.remedy = remedy
   }

@@ -185,7 +185,7 @@ async function repair(turn: VaultTurn, local: LocalPages): Promise<Found> {
   const last = snapshots.at(-1)
   if (newest !== undefined && sequence > newest.sequence && !isOfChain(view, last!)) {
     report.findings.push(
-      `the cluster doesn't know its snapshot ${last!.id}, and may have been set back. That snapshot is kept until a person gives it up`,
+      `the cluster doesn't recognize the snapshot ${last!.id} and may have been rolled back. That snapshot is kept until you give it up`,
     )
   }
   const packer = await turn.packer()
@@ -207,7 +207,7 @@ async function repair(turn: VaultTurn, local: LocalPages): Promise<Found> {
   await packer.flush()
   const after = await Survey.of(turn, snapshots, local)
   for (const { path } of after.lostFiles.values())
-    addProblem(report, path, "the vault has lost it, and the cluster can't send it again")
+    addProblem(report, path, "it is missing from the vault, and the cluster can't upload it again")
   // Make a prune due, so that it removes the corrupt packs.
   await turn.note({ damage: damageOf(report.findings, after, isTreated()), prunedAtMs: 0 })
   return { base: undefined, sequence, snapshots }
@@ -411,7 +411,7 @@ async function copyCovered(
     addProblem(
       report,
       path,
-      `there is no such folder any more; choose the folders again: dps-node vault set ${turn.vault.name} --path FOLDER`,
+      `this folder no longer exists; choose the folders to back up again: dps-node vault set ${turn.vault.name} --path FOLDER`,
     )
   for (const [{ fileId, path }, reason] of await copyFiles(turn, wanted())) {
     // The parts of an upload are temporary, so they don't count as missing.
@@ -439,7 +439,7 @@ async function confirmReliedOn(
   const isSound = (name: string) => repository.index.pack(name) && repository.isReliable(name)
   if (repository.losses === losses && [...packer.reliedOn].every(isSound)) return
   throw new DpsError('UNAVAILABLE', `${vault.settings.location} has lost packs`, {
-    hint: `the next backup copies their files again: dps-node vault run ${vault.name}`,
+    hint: `the next backup will upload the affected files again: dps-node vault run ${vault.name}`,
   })
 }
 
@@ -462,7 +462,7 @@ async function copyPages(
     states.reportDamage(name)
     throw new DpsError(
       'UNAVAILABLE',
-      `the state of block ${block.height} is damaged on this node`,
+      `the metadata of history block ${block.height} is damaged on this node`,
       {
         hint: 'see: dps-node history verify',
       },
@@ -526,9 +526,13 @@ async function newestState(
     if (block !== undefined && hasState(states, block)) return block
     await delay(STATE_POLL_MS, options)
   }
-  throw new DpsError('UNAVAILABLE', "this node doesn't have the newest sealed state yet", {
-    hint: 'make a new one, and copy it: dps-node vault run',
-  })
+  throw new DpsError(
+    'UNAVAILABLE',
+    "this node doesn't have the latest version of the metadata yet",
+    {
+      hint: 'start a new backup: dps-node vault run',
+    },
+  )
 }
 
 function hasState({ versions }: States, block: Pick<SignedBlock, 'index' | 'root'>): boolean {

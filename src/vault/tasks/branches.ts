@@ -33,7 +33,7 @@ const HINTED_CHARS_MAX = 500
 /** The value of the `branches` note while a review has started but not finished. */
 const BEGUN = 'begun'
 
-export const HIDDEN_TEXT = 'perhaps files whose names are in damaged lists'
+export const HIDDEN_TEXT = 'possibly files whose names are in damaged file lists'
 
 interface BranchFiles extends OrphanedFiles {
   /**
@@ -156,7 +156,7 @@ export async function reviewBranches(
 
 /** Describes, for the user, a number of cold files that no snapshot lists. */
 export function namelessText(count: number): string {
-  return `${plural(count, 'cold file or part of one', 'cold files or parts of them')} that no snapshot names`
+  return `${plural(count, 'cold file or file part', 'cold files or file parts')} not listed in any snapshot`
 }
 
 function warningOf(
@@ -180,7 +180,7 @@ function warningOf(
     )
   const giveUp = `${restores.length > 0 ? 'after that, or ' : ''}to give them up, run: dps-node vault prune ${vault} --abandoned`
   return {
-    message: `keeps files that the drive lacks, from before the drive or the vault was set back or rebuilt: ${what.filter(Boolean).join(', and ')}`,
+    message: `contains files that are not on the drive, from before the drive or the vault was rolled back or rebuilt: ${what.filter(Boolean).join(', and ')}`,
     hint: [...restores, giveUp].join('; '),
   }
 }

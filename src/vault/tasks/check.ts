@@ -32,7 +32,7 @@ const SAMPLE_FILE_BYTES = 64 * 2 ** 20
  */
 const FIRST_FILE_BYTES = 2 ** 20
 const PATHLESS_TEXT =
-  '. It has no path: a removed file or an earlier version counts until it expires; see: dps-node trash ls'
+  '. It has no path: a deleted file or an earlier version is reported until it expires; see: dps-node trash ls'
 
 /**
  * The fields that determine which files a snapshot contains. They are known before the snapshot is
@@ -198,15 +198,13 @@ export function findingsOf(
   )
   return [
     rollbackOf(turn),
-    damaged.length > 0 && `wrong bytes in ${some(damaged)}`,
+    damaged.length > 0 && `damaged data in ${some(damaged)}`,
     unreadable.length > 0 && `${some(unreadable)} can't be read`,
     lostCatalogs.length > 0 &&
       `the list of cold files from before a rebuild or rollback is missing or damaged (${some(lostCatalogs)})`,
     brokenSnapshots.size > 0 &&
-      `names of files are missing in ${plural(brokenSnapshots.size, 'snapshot')}`,
-    weakBlobs.size > 0 &&
-      brokenSnapshots.size === 0 &&
-      'a spare copy of the lists of files is missing',
+      `file names are missing from ${plural(brokenSnapshots.size, 'snapshot')}`,
+    weakBlobs.size > 0 && brokenSnapshots.size === 0 && 'a spare copy of the file lists is missing',
     paths.length > 0 && `packs are missing or damaged for ${some(paths)}`,
   ].filter((each) => typeof each === 'string')
 }

@@ -79,9 +79,13 @@ export async function cool(turn: VaultTurn, request: TaskOptions): Promise<void>
   // their own checks.
   checkExcludesNothing(vault)
   if (coldTotalsOf(await turn.view(), vault.name).lost > 0) {
-    throw new DpsError('FAILED_PRECONDITION', 'it takes no more of them while it lacks some', {
-      hint: 'if it is an older copy, connect the right disk. List the files: dps-node repair ls',
-    })
+    throw new DpsError(
+      'FAILED_PRECONDITION',
+      'no more files are moved to the vault while some of its cold files are missing',
+      {
+        hint: 'if this is an older copy of the vault, connect the right disk. To list the affected files, run: dps-node repair ls',
+      },
+    )
   }
   await turn.checkNothingNewer()
   if (!turn.isShared) await replaceTreePacks(turn).catch(unlessKept)
@@ -210,7 +214,7 @@ class CoolingStages {
       const step = planRelease({ ...facts, vaultCopy: isBack ? 'read-back' : 'incomplete' })
       if (step !== undefined) steps.push({ ...step, skippedSegments: skipped.get(file) ?? [] })
       else if (isWarm(contentOf(view, fileId)))
-        this.#failed.add(fileId, unread.get(file) ?? 'the vault has not returned its bytes')
+        this.#failed.add(fileId, unread.get(file) ?? 'it could not be read back from the vault')
     }
     return { steps, losses }
   }
@@ -258,7 +262,7 @@ async function dueContents(
     const unused = () => contents({ fromMs: 1, untilMs: confirmedNow(member.clock) - afterMs + 1 })
     await date(member, unused(), options)
     for await (const { fileId, content } of unused()) {
-      if (isLost(fileId)) failed.add(fileId, 'no member has it')
+      if (isLost(fileId)) failed.add(fileId, 'no node has it')
       else {
         const place = `${Number(content.extent === undefined)}${await placeOfFile(turn, fileId)}`
         await due.push({ fileId, sizeBytes: localBytesOf(view, fileId) }, place)

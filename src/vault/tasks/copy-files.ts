@@ -156,8 +156,8 @@ function clusterLoader(turn: VaultTurn, view: View, root: CID): LoadManifest {
     const copied = await repository.read(digestOf(cid), options).catch(unlessDamaged)
     if (copied !== undefined) return copied
     throw contentOf(view, root.bytes) === undefined
-      ? new DpsError('NOT_FOUND', 'it was deleted for good before it was copied')
-      : new DpsError('UNAVAILABLE', 'no node that is online has it')
+      ? new DpsError('NOT_FOUND', 'it was permanently deleted before it could be backed up')
+      : new DpsError('UNAVAILABLE', 'no online node has it')
   }
 }
 

@@ -76,7 +76,7 @@ export function auditPlan(turn: VaultTurn, { drops, deletions, repacks }: PruneP
   const steps = `drop ${plural(drops.length, 'snapshot or catalog', 'snapshots or catalogs')}, delete ${plural(deletions.length, 'pack')}, repack ${repacks.length}`
   turn.member.audit({
     task: 'prune',
-    subject: `${turn.vault.name}: begins to ${steps}`,
+    subject: `${turn.vault.name}: starting to ${steps}`,
     code: 'OK',
   })
 }

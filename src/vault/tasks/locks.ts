@@ -19,7 +19,7 @@ export async function renewLocks(turn: VaultTurn): Promise<void> {
   if (store.hidesVersions) {
     throw new DpsError(
       'PERMISSION_DENIED',
-      "the locks can't be renewed: the access key may not list versions",
+      "the locks can't be renewed: the access key is not allowed to list versions",
     )
   }
   if (!repository.isAllListed) await repository.refresh(options)

@@ -13,19 +13,19 @@ import { rollbackOf, type VaultTurn } from './turn.js'
 const DROP_REASONS: Record<DropStep['reason'], string> = {
   expired: 'it has expired',
   obsolete: 'it no longer protects anything',
-  abandoned: 'it belongs to a former cluster or a diverged history (--abandoned)',
-  unreplaced: 'you give it up, although no later snapshot replaces it',
-  corrupt: 'it is missing or damaged, and you give it up',
-  'foreign-key': 'only a former cluster can read it (--abandoned)',
+  abandoned: 'it belongs to a previous cluster or a diverged history (--abandoned)',
+  unreplaced: 'you are giving it up even though no later snapshot replaces it',
+  corrupt: 'it is missing or damaged, and you are giving it up',
+  'foreign-key': 'only a previous cluster can read it (--abandoned)',
 }
 const DELETE_REASONS: Record<DeleteStep['reason'], string> = {
   unused: 'no remaining snapshot or cold file needs it',
-  corrupt: 'it is damaged, and you give it up (--force)',
+  corrupt: 'it is damaged, and you are giving it up (--force)',
 }
 const REPACK_REASONS: Record<RepackStep['reason'], string> = {
   wasteful: 'less than half of it is needed',
-  'partly-unused': 'a part of it is not needed',
-  unreliable: 'it is damaged, or its deletion had already begun',
+  'partly-unused': 'part of it is no longer needed',
+  unreliable: 'it is damaged, or its deletion had already started',
   small: 'the vault has too many small packs',
 }
 
@@ -50,21 +50,21 @@ function linesOf(loss: Loss): string | string[] {
     case 'object':
       return unreadableText(loss.object)
     case 'unreplaced-snapshot':
-      return `${described(loss.snapshot)}, which may have files that later ones lack`
+      return `${described(loss.snapshot)}, which may contain files that are not in later snapshots`
     case 'broken-snapshot':
-      return `the files whose names are missing in ${described(loss.snapshot)}`
+      return `the files whose names are missing from ${described(loss.snapshot)}`
     case 'abandoned-snapshots':
-      return `${plural(loss.count, 'earlier snapshot')} of a past that the drive has left`
+      return `${plural(loss.count, 'earlier snapshot')} from before the drive was rolled back or rebuilt`
     case 'holds':
-      return `the protection of ${plural(loss.count, 'cold file')} of a former cluster or a lost past`
+      return `the protection of ${plural(loss.count, 'cold file')} from a previous cluster or from before a rollback`
     case 'unclaimed-packs':
-      return `intact bytes that only the missing lists name, also if those come back: ${plural(loss.count, 'whole pack')}, and parts of others`
+      return `intact data that only the missing file lists refer to, which stays lost even if those lists are recovered: ${plural(loss.count, 'whole pack')}, and parts of others`
     case 'hold-list':
-      return "a list of a former cluster's cold files is missing or damaged"
+      return "a list of a previous cluster's cold files is missing or damaged"
     case 'file-lists':
-      return 'some of its lists of files are missing or damaged'
+      return 'some of its file lists are missing or damaged'
     case 'file':
-      return `${loss.name}: what can't be restored of it now, in all snapshots`
+      return `${loss.name}: the parts that currently can't be restored, in all snapshots`
     case 'pack':
       return `${loss.name} is damaged`
     case 'orphans':
@@ -73,15 +73,18 @@ function linesOf(loss: Loss): string | string[] {
 }
 
 function unreadableText({ name, kind, condition }: UnreadableObject): string {
-  if (condition === 'foreign-key') return `${name} has a key that only a former cluster knows`
+  if (condition === 'foreign-key')
+    return `${name} is encrypted with a key that only a previous cluster has`
   if (kind === 'snapshot') return `${name} is damaged`
-  return `${name}, which may hold cold files of a former cluster or of another copy of the vault, is missing or damaged`
+  return `${name}, which may protect cold files of a previous cluster or of another copy of the vault, is missing or damaged`
 }
 
 function orphanLines({ count, paths, nameless, hidesFiles }: OrphanedFiles): string[] {
   return [
     nameless > 0 && namelessText(nameless),
-    ...paths.map((path) => `${path}: neither the drive nor a kept snapshot has this content`),
+    ...paths.map(
+      (path) => `${path}: this version is neither on the drive nor in any remaining snapshot`,
+    ),
     count > paths.length && `and ${plural(count - paths.length, 'more file')}`,
     hidesFiles && HIDDEN_TEXT,
   ].filter((line) => typeof line === 'string')
@@ -89,7 +92,7 @@ function orphanLines({ count, paths, nameless, hidesFiles }: OrphanedFiles): str
 
 /** Describes a snapshot for the user by its id and time. */
 export function described({ id, timeMs }: SnapshotFact): string {
-  return `the snapshot ${id} of ${new Date(timeMs).toISOString()}`
+  return `the snapshot ${id} from ${new Date(timeMs).toISOString()}`
 }
 
 /**
@@ -123,7 +126,7 @@ export async function reportedPlan(
     add(
       'delete',
       name,
-      'an earlier task has queued it for deletion; it stays if it is locked or needed again',
+      'an earlier task queued it for deletion; it will be kept if it is locked or needed again',
     )
   return reported
 }
@@ -139,9 +142,9 @@ export function obstacleError(turn: VaultTurn, { loss, option }: Obstacle): DpsE
   const name = loss.kind === 'object' ? loss.object.name : what
   return new DpsError(
     'FAILED_PRECONDITION',
-    `${name} in the vault '${turn.vault.name}' is intact, but this program could not read it`,
+    `${name} in the vault '${turn.vault.name}' is intact, but the installed version could not read it`,
     {
-      hint: 'try again. If this lasts, install the newest version. To give it up, with the files that only it lists, move it out of the vault',
+      hint: 'try again. If this persists, install the latest version. To give it up, along with any files that only it lists, move it out of the vault',
     },
   )
 }
@@ -153,9 +156,9 @@ export function uncertain(turn: VaultTurn, why: string): DpsError {
   const { vault } = turn
   return new DpsError(
     'DATA_LOSS',
-    `it is not known what the vault '${vault.name}' still needs: ${why}`,
+    `can't determine which data the vault '${vault.name}' still needs: ${why}`,
     {
-      hint: `${rollbackOf(turn) ? 'connect the right disk; ' : ''}if a backup doesn't mend this, see what you would have to give up: dps-node vault prune ${vault.name} --force`,
+      hint: `${rollbackOf(turn) ? 'connect the right disk; ' : ''}if a backup doesn't fix this, see what you would have to give up: dps-node vault prune ${vault.name} --force`,
     },
   )
 }
@@ -165,8 +168,8 @@ export function uncertain(turn: VaultTurn, why: string): DpsError {
  * running.
  */
 export function damagedMeanwhile({ vault: { name } }: VaultTurn): DpsError {
-  return new DpsError('DATA_LOSS', `damage was found during the prune of the vault '${name}'`, {
-    hint: `the prune is repeated by itself. A backup repairs what it can: dps-node vault run ${name}`,
+  return new DpsError('DATA_LOSS', `damaged data was found while pruning the vault '${name}'`, {
+    hint: `the prune will be retried automatically. To repair as much as possible, run a backup: dps-node vault run ${name}`,
   })
 }
 

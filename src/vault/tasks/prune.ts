@@ -97,11 +97,12 @@ async function surveyAndPrune(
     const isThorough = await carryOut(turn, request, plan, survey)
     if (packs.some((name) => !repository.index.pack(name))) await repository.index.sweep()
     report.freedBytes = Math.max(0, storedBytes + turn.grownBytes - repository.storedBytes)
-    if (isPurging && !isThorough) throw uncertain(turn, 'damaged packs may still have purged bytes')
+    if (isPurging && !isThorough)
+      throw uncertain(turn, 'damaged packs may still contain purged data')
     if (isPurging && facts.usage.holds.hasPurged && !request.abandoned)
       throw neededByOthers(
         turn,
-        'a purged file stays, as a cold file of a former cluster or of an older copy of the vault',
+        'a purged file was kept because it is a cold file of a previous cluster or of an older copy of the vault',
       )
   } finally {
     survey.close()
@@ -162,7 +163,9 @@ function reportLosses(
   report.heldFiles = abandoned ? 0 : usage.holds.files
   for (const snapshot of abandoned ? snapshots : []) {
     if (snapshot.isOwn || !usage.roots.has(snapshot.name)) continue
-    report.findings.push(`${described(snapshot)} stays until a later one is complete and undamaged`)
+    report.findings.push(
+      `${described(snapshot)} is kept until a later one is complete and undamaged`,
+    )
   }
 }
 

@@ -125,7 +125,7 @@ function lacksRoom(copiedBytes: number): (error: unknown) => never {
   return (cause) => {
     if (!(cause instanceof StoreFullError)) throw cause
     const needed = humanBytes(paddedBytes(copiedBytes + SPARE_BYTES))
-    const message = `${cause.message}; the prune needs about ${needed} free there, to copy what is still used`
+    const message = `${cause.message}; the prune needs about ${needed} of free space there to copy the data that is still in use`
     throw new DpsError(cause.code, message, { cause, hint: cause.remedy })
   }
 }

@@ -17,7 +17,7 @@ import { Survey } from './survey.js'
 import { rollbackOf, type VaultTurn } from './turn.js'
 
 const REINSTATED_TEXT =
-  'it has lost objects, so those that waited for their deletion were used again'
+  'it has lost objects, so the objects that were queued for deletion were put back into use'
 
 async function nextAction(
   turn: VaultTurn,
@@ -68,8 +68,8 @@ export async function reinstateIfNeeded(
     const { name } = turn.vault
     throw new DpsError(
       'FAILED_PRECONDITION',
-      `the vault '${name}' has lost objects, so a prune would first take back those that are waiting for their deletion`,
-      { hint: `take them back, and then repeat the dry run: dps-node vault check ${name}` },
+      `the vault '${name}' has lost objects, so a prune would first have to recover the objects that are queued for deletion`,
+      { hint: `before you repeat the dry run, recover them with: dps-node vault check ${name}` },
     )
   }
   const { damage = { message: REINSTATED_TEXT, hasLosses: false } } = turn.vault.state

@@ -380,7 +380,7 @@ export async function recall(turn: VaultTurn, request: TaskOptions): Promise<voi
  */
 function lackOf(turn: VaultTurn, fileId: FileId): Promise<string | undefined> {
   return isListed(turn, fileId).then(
-    (isWhole) => (isWhole ? undefined : "the vault doesn't have all of it"),
+    (isWhole) => (isWhole ? undefined : 'all or part of it is missing from the vault'),
     (error) => problemOf(turn, error),
   )
 }
@@ -438,7 +438,8 @@ async function recallWithFiles(
     const content = contentOf(view, fileId)
     if (content?.vault === undefined || coldRuleOf(view, content)?.vault === content.vault) continue
     if (!isSegment(content)) await fetch(fileId, [key])
-    else if (isNamed(content)) failed.add(fileId, 'another file still refers to its cold bytes')
+    else if (isNamed(content))
+      failed.add(fileId, 'another file still refers to its data in cold storage')
   }
 }
 
@@ -493,7 +494,7 @@ async function fetchTogether(
   if (stop === undefined) return
   const { reason, message } = toDpsError(stop)
   if (reason !== 'DISK_FULL' || !turn.vault.settings.isOverflow) throw stop
-  const hint = 'they stay readable in the vault. Add a disk, or keep fewer files local'
+  const hint = 'the files can still be read from the vault. Add a disk, or keep fewer files locally'
   throw new DiskFullError(message, { hint, cause: stop })
 }
 

@@ -375,7 +375,7 @@ export class VaultTurn {
     repository.catalogs.delete(catalog)
     const { name, settings } = this.#vault
     throw new DpsError('UNAVAILABLE', `${settings.location} has lost its newest objects`, {
-      hint: `if it is an older copy, connect the right disk. Otherwise run: dps-node vault run ${name}`,
+      hint: `if this is an older copy of the vault, connect the right disk. Otherwise run: dps-node vault run ${name}`,
     })
   }
 
@@ -537,7 +537,7 @@ export function rollbackOf({ repository, vault }: VaultTurn): string | undefined
   if (vault.settings.isReadOnly) return undefined
   const listed = repository.names('snapshots')
   if (newest !== undefined && !listed.includes(newest.name)) {
-    return `it serves an old state: its newest snapshot (${new Date(newest.timeMs).toISOString()}) is gone`
+    return `it has been rolled back: its newest snapshot (${new Date(newest.timeMs).toISOString()}) is missing`
   }
   return listed.length < snapshots
     ? `it has lost ${plural(snapshots - listed.length, 'snapshot')}`

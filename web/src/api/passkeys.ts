@@ -37,7 +37,7 @@ export async function addPasskey(user: string): Promise<void> {
     }),
   )
   const key = (credential.response as AuthenticatorAttestationResponse).getPublicKey()
-  if (key === null) throw new PasskeyError('The drive can’t use this kind of passkey.')
+  if (key === null) throw new PasskeyError('This type of passkey isn’t supported.')
   await call('AccessService/AddPasskey', {
     id: new Uint8Array(credential.rawId),
     publicKey: new Uint8Array(key),

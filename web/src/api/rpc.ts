@@ -26,7 +26,7 @@ export class ApiError extends Error {
 
   /** Creates the error for a session that has expired or been logged out. */
   static loginEnded(): ApiError {
-    return new ApiError('unauthenticated', 'Your login has ended.')
+    return new ApiError('unauthenticated', 'Your session has ended.')
   }
 
   /** Creates the error for a connection that dropped during a transfer. */
@@ -36,7 +36,7 @@ export class ApiError extends Error {
 
   /** Creates the error for a name that is already in use. */
   static nameTaken(): ApiError {
-    return new ApiError('already_exists', 'There is something with this name already.')
+    return new ApiError('already_exists', 'An item with this name already exists.')
   }
 
   /** The message formatted as a sentence, with a capital letter and a final period. */
@@ -96,7 +96,7 @@ export async function request(url: string, init: RequestInit): Promise<Response>
     response = await fetch(url, init)
   } catch (cause) {
     init.signal?.throwIfAborted()
-    throw Object.assign(new ApiError('offline', 'The node does not answer.'), { cause })
+    throw Object.assign(new ApiError('offline', 'The drive is not responding.'), { cause })
   }
   const since = response.headers.get('dps-stale-since')
   if (since !== null) for (const listener of staleAnswers) listener(Date.parse(since))
@@ -121,7 +121,8 @@ export function errorOf(body: unknown, fallback: string): ApiError {
     reason = details?.[0]?.debug?.reason,
   } = (outer.error ?? outer) as ErrorBody
   const own = reason === 'NODE_STOPPING' ? 'offline' : (code?.toLowerCase() ?? fallback)
-  if (own !== 'unauthenticated') return new ApiError(own, message ?? 'The node refused this.', hint)
+  if (own !== 'unauthenticated')
+    return new ApiError(own, message ?? 'The drive rejected the request.', hint)
   for (const listener of loginRefusals) listener()
   // Replace the node's message, which talks about tokens and is meant for API clients.
   return ApiError.loginEnded()
@@ -227,7 +228,7 @@ async function* frames(body: ReadableStream<Uint8Array>, signal: AbortSignal | u
   } catch (cause) {
     signal?.throwIfAborted()
     if (cause instanceof ApiError) throw cause
-    throw Object.assign(new ApiError('offline', 'The connection to the node ended.'), { cause })
+    throw Object.assign(new ApiError('offline', 'The connection to the drive was lost.'), { cause })
   } finally {
     reader.cancel().catch(() => {})
   }

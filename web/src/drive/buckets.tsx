@@ -22,13 +22,13 @@ export function Buckets({ buckets }: { buckets: readonly Entry[] }) {
             <li key={name}>
               <b>{name}</b>{' '}
               {sizeIsPartial
-                ? 'You may use a part of it'
+                ? 'You have access to part of this bucket'
                 : `${formatBytes(sizeBytes)} in ${plural(entries, 'object')}`}
             </li>
           ))}
         </ul>
         <p>
-          {buckets.length === 1 ? 'This bucket opens' : 'These buckets open'} in an S3 client
+          {buckets.length === 1 ? 'Open this bucket' : 'Open these buckets'} in an S3 client
           <ForAdmins>
             , or with <Command words={`ls ${first.path}`} />
           </ForAdmins>

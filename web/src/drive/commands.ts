@@ -134,14 +134,14 @@ function allCommands(actions: CommandActions): Command[] {
     },
     {
       id: 'star',
-      title: 'Add a star',
+      title: 'Add to Starred',
       icon: 'star',
       isPossible: (chosen) => some(chosen) && !chosen.every(hasStar),
       run: (chosen) => changeStars(chosen, true),
     },
     {
       id: 'unstar',
-      title: 'Remove the star',
+      title: 'Remove from Starred',
       icon: 'star',
       isPossible: (chosen) => some(chosen) && chosen.every(hasStar),
       run: (chosen) => changeStars(chosen, false),

@@ -18,9 +18,9 @@ export function ConnectionNote() {
       <div className="note warn" role="status">
         <Icon name="alert" small />
         <p>
-          <b>This may be out of date.</b> Too few of the other machines have answered since{' '}
-          {formatTimeInSentence(sinceMs)}. You can open the files that are on this machine, but
-          change nothing.
+          <b>This may be out of date.</b> Too few of the drive’s machines have been reachable since{' '}
+          {formatTimeInSentence(sinceMs)}. You can open files stored on the connected machine, but
+          you can’t make changes.
         </p>
       </div>
     )
@@ -30,15 +30,15 @@ export function ConnectionNote() {
       <Icon name="info" small />
       {state === 'cut off' ? (
         <p>
-          <b>This node is cut off from the other machines.</b> Nothing is lost. It goes on by itself
-          when they are back.
+          <b>The drive can’t reach its other machines.</b> Nothing is lost. It will resume
+          automatically when they are back online.
         </p>
       ) : (
         <>
           {/* Offer a reload, because a rejected new certificate looks just like a stopped node. */}
           <p className="grow">
-            <b>This node does not answer.</b> Nothing is lost, and the page keeps trying. If the
-            node is running, reload the page.
+            <b>The drive is not responding.</b> Nothing is lost, and this page will keep retrying.
+            If the drive is running, reload the page.
           </p>
           <button type="button" className="btn tiny line" onClick={() => location.reload()}>
             Reload

@@ -11,7 +11,7 @@ export function Crumbs({ folder }: { folder: string }) {
   const above = foldersAbove(folder).slice(0, -1)
   const parent = parentOf(folder)
   return (
-    <nav className="crumbs" aria-label="Folders above">
+    <nav className="crumbs" aria-label="Parent folders">
       {above.length > 0 && (
         <a className="btn icon only-phone" href={addressOf(parent)} aria-label={nameOf(parent)}>
           <Icon name="left" />

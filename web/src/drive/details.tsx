@@ -43,7 +43,7 @@ export function Details(props: DetailsProps) {
       <button
         type="button"
         className="btn icon pane-close"
-        aria-label="Close the details"
+        aria-label="Close details"
         onClick={onClose}
       >
         <Icon name="close" />
@@ -85,7 +85,7 @@ function Several({ title, entries, isKnown, chosen }: DetailsProps) {
         </p>
       </section>
       {isFolder && entries.length > 0 && (
-        <p className="hint">Select a file to see it here, with its versions and copies.</p>
+        <p className="hint">Select a file to see its preview, versions and copies.</p>
       )}
     </>
   )
@@ -166,15 +166,18 @@ function OneEntry({ entry, onOpen, onDownload }: DetailsProps & { entry: Entry }
  * nothing to report.
  */
 function outlookOf({ holders, failuresTolerated, vault }: Known): string | undefined {
-  if (vault !== undefined && failuresTolerated === -1) return `The vault “${vault}” has lost it.`
-  if (vault !== undefined && holders.length > 0) return `A part is only in the vault “${vault}”.`
+  if (vault !== undefined && failuresTolerated === -1)
+    return `This file is missing from cold storage (“${vault}”).`
+  if (vault !== undefined && holders.length > 0)
+    return `Part of this file is only in cold storage (“${vault}”).`
   if (vault !== undefined)
-    return `Only in the vault “${vault}”, because it wasn’t read for some time.`
+    return `Moved to cold storage (“${vault}”) because it hasn’t been opened in a while.`
   if (failuresTolerated === undefined || holders.length < 2) return undefined
   const copies = plural(holders.length, 'copy', 'copies')
-  if (failuresTolerated < 0) return 'It can’t be read now. The state of the cluster says why.'
-  if (failuresTolerated === 0) return `${copies}, but none of these nodes may fail now.`
-  return `${copies}. Any ${failuresTolerated === 1 ? 'one' : failuresTolerated} of these nodes may fail.`
+  if (failuresTolerated < 0)
+    return 'This file can’t be read right now. See the drive’s status for details.'
+  if (failuresTolerated === 0) return `${copies}, but currently no redundancy.`
+  return `${copies}. This file can tolerate the loss of any ${failuresTolerated === 1 ? 'one' : failuresTolerated} of these machines.`
 }
 
 function CopyPlaces(known: Known) {
@@ -184,7 +187,7 @@ function CopyPlaces(known: Known) {
   const byId = new Map(members.map((member) => [member.peerId, member]))
   return (
     <section>
-      <h2>Where the copies are</h2>
+      <h2>Stored on</h2>
       {outlook && <p className="small muted">{outlook}</p>}
       <ul className="lines">
         {holders.map((id) => (
@@ -194,7 +197,7 @@ function CopyPlaces(known: Known) {
           <li key={id}>
             <span className="pip half" />
             <span className="grow cut">{byId.get(id)?.name ?? id.slice(-8)}</span>
-            <span className="faint">is getting a copy</span>
+            <span className="faint">copying</span>
           </li>
         ))}
       </ul>
@@ -211,7 +214,7 @@ function Holder({ id, member }: { id: string; member: Member | undefined }) {
         {member?.name ?? id.slice(-8)}
         {member?.zone && <span className="faint"> · {member.zone}</span>}
       </span>
-      {!isHere && <span className="warn">away</span>}
+      {!isHere && <span className="warn">offline</span>}
     </li>
   )
 }
@@ -219,7 +222,7 @@ function Holder({ id, member }: { id: string; member: Member | undefined }) {
 function CopyCid({ cid }: { cid: string }) {
   const copy = async () => {
     await copyText(cid)
-    showToast('The CID is copied')
+    showToast('CID copied')
   }
   return (
     <button type="button" className="btn tiny mono" title={cid} onClick={copy}>

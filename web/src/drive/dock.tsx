@@ -56,7 +56,7 @@ export function Dock() {
     leftBytes > 0 && `${formatBytes(leftBytes)} left`,
     has('running') && leftBytes > 0 && bytesPerSecond > 0
       ? formatDuration((leftBytes / bytesPerSecond) * 1000)
-      : has('offline') && 'waiting for the connection',
+      : has('offline') && 'waiting for connection',
   ].filter(Boolean)
   return (
     <section className="dock" aria-label="Transfers">
@@ -70,7 +70,7 @@ export function Dock() {
         {has('running', 'offline') ? (
           <HeaderButton icon="pause" title="Pause all" onClick={pauseAll} />
         ) : (
-          has('paused') && <HeaderButton icon="play" title="Go on" onClick={resumeAll} />
+          has('paused') && <HeaderButton icon="play" title="Resume all" onClick={resumeAll} />
         )}
         {has('running', 'offline', 'paused') && (
           <HeaderButton icon="close" title="Cancel all" onClick={dropAll} />
@@ -172,10 +172,10 @@ function Progress({ transfer }: { transfer: Transfer }) {
   if (state === 'done' && files > 0 && knownFiles === files) {
     return <span className="state">Already in the drive</span>
   }
-  if (state === 'paused') return <span className="state">Paused by you</span>
-  if (state === 'offline') return <span className="state">Waiting for the connection</span>
+  if (state === 'paused') return <span className="state">Paused</span>
+  if (state === 'offline') return <span className="state">Waiting for connection</span>
   if (state === 'exists') {
-    const text = conflicts === 1 ? 'Its name is taken' : `${conflicts} names are taken`
+    const text = conflicts === 1 ? 'File already exists' : `${conflicts} files already exist`
     return <span className="state warn">{text}</span>
   }
   if (state === 'incomplete') return <MissingFiles transfer={transfer} />
@@ -197,7 +197,7 @@ function LineButtons({ transfer: { id, name, state } }: { transfer: Transfer }) 
   return (
     <span className="choice">
       {(state === 'running' || state === 'offline') && button('pause', 'Pause', pauseTransfer)}
-      {state === 'paused' && button('play', 'Go on with', resumeTransfer)}
+      {state === 'paused' && button('play', 'Resume', resumeTransfer)}
       {state === 'done'
         ? button('check', 'Remove from the list:', dropTransfer)
         : button('close', 'Cancel', dropTransfer)}

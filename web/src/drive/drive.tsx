@@ -241,7 +241,11 @@ export function Drive() {
             )}
             <Search text={wanted} onChange={setWanted} />
             {isFolder && (
-              <a className="btn hide-phone" href={historyOf(folder)} title="See how it was before">
+              <a
+                className="btn hide-phone"
+                href={historyOf(folder)}
+                title="View this folder’s history"
+              >
                 <Icon name="history" small />
                 <span className="label">Now</span>
               </a>

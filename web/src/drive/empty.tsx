@@ -22,12 +22,12 @@ interface EmptyProps {
 export function Empty({ page, folder, wanted, error }: EmptyProps) {
   const mayAdd = mayChange(useStore(person), folder)
   const hasBuckets = Boolean(useStore(folderStore('/')).buckets?.length)
-  const atTop = hasBuckets ? 'No files outside of buckets yet' : 'Nothing in the drive yet'
+  const atTop = hasBuckets ? 'No files outside S3 buckets yet' : 'Nothing in the drive yet'
   if (error?.code === 'not_found') {
     return (
       <div className="empty">
         <Icon name="search" />
-        <b>“{nameOf(folder)}” is not here any more</b>
+        <b>“{nameOf(folder)}” was moved or deleted</b>
         <a className="btn line" href="#/">
           Go to the drive
         </a>
@@ -47,13 +47,13 @@ export function Empty({ page, folder, wanted, error }: EmptyProps) {
       <div className="empty">
         <Icon name="search" />
         <b>
-          No “{wanted}” in {nameOf(folder)}
+          No results for “{wanted}” in {nameOf(folder)}
         </b>
         {folder === '/' ? (
-          <p>Names are searched, not what is in the files.</p>
+          <p>Search matches file names, not their contents.</p>
         ) : (
           <a className="btn line" href="#/">
-            Go to the whole drive
+            Go to the top folder
           </a>
         )}
       </div>
@@ -63,8 +63,8 @@ export function Empty({ page, folder, wanted, error }: EmptyProps) {
     return (
       <div className="empty">
         <Icon name="star" />
-        <b>Nothing has a star yet</b>
-        <p>Select what you use often, and add one from its menu.</p>
+        <b>No starred items yet</b>
+        <p>To find an item quickly, choose “Add to Starred” from its menu.</p>
       </div>
     )
   }

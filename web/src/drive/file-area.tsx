@@ -116,7 +116,7 @@ export function FileArea({ folder, selected, onSelect, onMenu, children }: FileA
       onPointerCancel={end}
     >
       {children}
-      {isDropTarget && <p className="drop-hint">Drop: add to “{nameOf(folder)}”</p>}
+      {isDropTarget && <p className="drop-hint">Drop to upload to “{nameOf(folder)}”</p>}
       {frame && <div className="band" style={frame} />}
     </div>
   )

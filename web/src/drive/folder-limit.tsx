@@ -21,7 +21,7 @@ export function FolderLimit({ folder }: { folder: Entry }) {
       {isAdmin && (
         <div className="fields">
           <SizeLimit
-            label="How large this folder may become"
+            label="Size limit for this folder"
             path={path}
             quota={quota}
             onChanged={read}

@@ -3,19 +3,19 @@ import { MessageBox } from '../ui/message-box'
 import { type Command, shownKeys } from './commands'
 
 const LIST_KEYS = [
-  ['↑ ↓', 'Go to another entry'],
-  ['Letters', 'Go to the entry with this name'],
-  ['Shift ↑ ↓', 'Select several'],
+  ['↑ ↓', 'Go to the previous or next item'],
+  ['Letters', 'Jump to an item by name'],
+  ['Shift ↑ ↓', 'Extend the selection'],
   ['Ctrl A', 'Select all'],
-  ['Space', 'Preview. Then ← and → show the next file'],
-  ['Backspace', 'One folder up'],
-  ['Esc', 'Close, or select nothing'],
+  ['Space', 'Preview (use ← and → to switch files)'],
+  ['Backspace', 'Go to the parent folder'],
+  ['Esc', 'Close, or clear the selection'],
 ] as const
 
 const APP_KEYS = [
   ['/', 'Search'],
   ['Ctrl Z', 'Undo the last change'],
-  ['?', 'Show these keys'],
+  ['?', 'Show keyboard shortcuts'],
 ] as const
 
 interface KeyHelpProps {
@@ -28,8 +28,8 @@ interface KeyHelpProps {
 export function KeyHelp({ commands, isOpen, onClose }: KeyHelpProps) {
   const ofCommands = commands.flatMap(({ keys, title }) => (keys ? [[keys, title] as const] : []))
   return (
-    <MessageBox title="Keys" isOpen={isOpen} onClose={onClose}>
-      <h2 className="lead">Keys</h2>
+    <MessageBox title="Keyboard shortcuts" isOpen={isOpen} onClose={onClose}>
+      <h2 className="lead">Keyboard shortcuts</h2>
       <div className="keys">
         <Keys keys={[...LIST_KEYS, ...APP_KEYS]} />
         <Keys keys={ofCommands} />

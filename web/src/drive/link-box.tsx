@@ -15,7 +15,7 @@ export function LinkBox() {
   const link = useStore(shownLink)
   const close = () => shownLink.set(undefined)
   return (
-    <MessageBox title="Link for guests" isOpen={link !== undefined} onClose={close}>
+    <MessageBox title="Guest link" isOpen={link !== undefined} onClose={close}>
       {link && <Content link={link} />}
     </MessageBox>
   )
@@ -23,7 +23,7 @@ export function LinkBox() {
 
 /** Describes in one sentence what a link lets guests do, and until when. */
 export function describeLink({ canAdd, expiresAtMs, hasPassword }: Link): string {
-  const what = canAdd ? 'can add files, and see none' : 'can read the files'
+  const what = canAdd ? 'can upload files but not view them' : 'can view and download the files'
   const until = expiresAtMs === 0 ? 'Guests' : `Until ${formatTimeInSentence(expiresAtMs)}, guests`
   return `${until}${hasPassword ? ' with the password' : ''} ${what}.`
 }
@@ -34,7 +34,7 @@ const TIMES = [
   ['7 days', 7],
   ['30 days', 30],
   ['1 year', 365],
-  ['no end', 0],
+  ['Never', 0],
 ] as const
 
 function Content({ link }: { link: Link | NewLink }) {
@@ -47,7 +47,7 @@ function Content({ link }: { link: Link | NewLink }) {
   const { secret, address } = link
   const url = `${address.origin}/#share=${secret}`
   return (
-    <ForOthers address={address} code={{ text: url, caption: 'The same link, for a phone' }}>
+    <ForOthers address={address} code={{ text: url, caption: 'Scan to open on a phone' }}>
       <Settings link={link}>
         <CopiedText text={url} name="link" />
         <AddressNote
@@ -102,7 +102,7 @@ function Limits({ link }: { link: Link }) {
         ))}
       </div>
       <p className="muted small">
-        Added so far: {plural(link.usedFiles, 'file')}, {formatBytes(link.usedBytes)}.
+        Uploaded so far: {plural(link.usedFiles, 'file')}, {formatBytes(link.usedBytes)}.
       </p>
     </>
   )
@@ -124,20 +124,20 @@ function Settings({ link, children }: { link: Link; children?: ReactNode }) {
       <div className="fields">
         {mayAdd && (
           <label>
-            <span className="caption">Guests</span>
+            <span className="caption">Guests can</span>
             <select
               value={link.canAdd ? 'add' : 'read'}
               onChange={({ target }) =>
                 void changeShownLink(link, { canAdd: target.value === 'add' })
               }
             >
-              <option value="read">read the files</option>
-              <option value="add">add files, and see none</option>
+              <option value="read">View and download</option>
+              <option value="add">Upload only</option>
             </select>
           </label>
         )}
         <label>
-          <span className="caption">It ends after</span>
+          <span className="caption">Expires</span>
           <select
             value=""
             onChange={({ target }) =>
@@ -145,7 +145,7 @@ function Settings({ link, children }: { link: Link; children?: ReactNode }) {
             }
           >
             <option value="" disabled>
-              {link.expiresAtMs === 0 ? 'no end' : formatTimeInSentence(link.expiresAtMs)}
+              {link.expiresAtMs === 0 ? 'Never' : formatTimeInSentence(link.expiresAtMs)}
             </option>
             {TIMES.map(([name, days]) => (
               <option key={days} value={days}>
@@ -159,7 +159,7 @@ function Settings({ link, children }: { link: Link; children?: ReactNode }) {
       <form className="fields" onSubmit={savePassword}>
         <label>
           <span className="caption">
-            {link.hasPassword ? 'Another password' : 'Password, if you want one'}
+            {link.hasPassword ? 'New password' : 'Password (optional)'}
           </span>
           <input name="password" autoComplete="off" minLength={8} maxLength={256} required />
         </label>
@@ -172,7 +172,7 @@ function Settings({ link, children }: { link: Link; children?: ReactNode }) {
             className="btn"
             onClick={() => void changeShownLink(link, { password: '' })}
           >
-            Remove it
+            Remove password
           </button>
         )}
       </form>

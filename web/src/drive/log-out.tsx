@@ -8,7 +8,7 @@ import { Icon } from '../ui/icons'
 
 /** Logs out and reloads the page. Asks for confirmation first if an upload is in progress. */
 export async function logOut(): Promise<void> {
-  if (isBusy() && !confirm('An upload is not finished. Log out anyway?')) return
+  if (isBusy() && !confirm('An upload is still in progress. Log out anyway?')) return
   await closeSession().then(reloadWithoutAsking, report)
 }
 

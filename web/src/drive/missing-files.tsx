@@ -28,9 +28,9 @@ export function MissingFiles({ transfer }: { transfer: Transfer }) {
       </ul>
       <p className="next">
         <span className="grow" role="status">
-          {isWrongChoice && 'None of the missing files was among those. '}
+          {isWrongChoice && 'Your selection contains none of the missing files. '}
           {needsFiles && `To continue, choose ${what} again. `}
-          Only what is missing is sent.
+          Only the missing files will be uploaded.
         </span>
         <button
           type="button"

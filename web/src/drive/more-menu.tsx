@@ -53,7 +53,7 @@ export function MoreMenu() {
           )}
           <MenuItem onAction={changeTheme}>
             <Icon name="theme" small />
-            Light or dark
+            Switch theme
           </MenuItem>
           <MenuItem href="#account">
             <Icon name="key" small />

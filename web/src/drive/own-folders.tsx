@@ -45,12 +45,11 @@ export function OwnFolders({ folder }: { folder: string }) {
           <div key={path} className="note warn own-folders" role="status">
             <Icon name="alert" small />
             <p className="grow">
-              <b>Your folder “{nameOf(path)}” is not here any more.</b> If it was deleted, look in
-              the{' '}
+              <b>Your folder “{nameOf(path)}” no longer exists.</b> If it was deleted, check the{' '}
               <a className="link" href="#trash">
                 trash
               </a>
-              . If it was moved, an admin can give you its new place.
+              . If it was moved, an admin can give you access to its new location.
             </p>
             {mayChange(who, path) && (
               <button type="button" className="btn tiny line" onClick={() => create(path)}>

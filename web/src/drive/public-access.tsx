@@ -42,7 +42,9 @@ function InBucket({ entry, bucket }: { entry: Entry; bucket: PublicBucket }) {
       <h2>Public through S3</h2>
       {kind === 'file' && value && (
         <p className="small">
-          {value.isReadable ? 'Anybody can read this file.' : 'Reading this file needs a key.'}
+          {value.isReadable
+            ? 'Anyone can read this file.'
+            : 'Reading this file requires an access key.'}
         </p>
       )}
       <p className="small muted">
@@ -65,7 +67,7 @@ export function PublicLines() {
       <Icon name="globe" />
       <span className="grow">
         <span className="cut what">{nameOfBucket(bucket)}</span>
-        <span className="cut caption">A public bucket of S3. {describePublic(bucket)}</span>
+        <span className="cut caption">Public S3 bucket. {describePublic(bucket)}</span>
       </span>
       <MakePrivate bucket={bucket} />
     </li>

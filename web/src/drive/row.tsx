@@ -129,7 +129,7 @@ export function RenameField({ entry, end }: { entry: Entry; end: Renaming['end']
     <input
       ref={select}
       className="rename"
-      aria-label={`New name of ${entry.name}`}
+      aria-label={`New name for ${entry.name}`}
       defaultValue={entry.name}
       spellCheck={false}
       onKeyDown={onKeyDown}

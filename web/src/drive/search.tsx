@@ -36,7 +36,7 @@ export function Search({ text, onChange }: SearchProps) {
         ref={input}
         type="search"
         placeholder="Search"
-        title="Words of the name, or a pattern like *.pdf"
+        title="Search by name, or with a pattern like *.pdf"
         maxLength={SEARCH_CHARACTERS_MAX}
         value={text}
         onChange={(event) => onChange(event.target.value)}

@@ -47,7 +47,7 @@ export function SelectionBar(props: SelectionBarProps) {
         <button
           type="button"
           className="btn icon tiny"
-          aria-label={isCut ? 'Leave them where they are' : 'Forget them'}
+          aria-label={isCut ? 'Cancel move' : 'Cancel copy'}
           onClick={clearClipboard}
         >
           <Icon name="close" small />
@@ -90,7 +90,7 @@ export function SelectionBar(props: SelectionBarProps) {
       <button
         type="button"
         className="btn icon tiny"
-        aria-label="Clear the selection"
+        aria-label="Clear selection"
         onClick={onClear}
       >
         <Icon name="close" small />

@@ -97,13 +97,13 @@ export function Side({ folder, onNewFolder }: SideProps) {
       <FolderTree place={hasFolder ? folder : '/'} />
       {known && <State system={known} />}
       <div className="me">
-        <span className="grow cut small muted" title="The node that you are connected to">
+        <span className="grow cut small muted" title="The machine you are connected to">
           {known?.status.name}
         </span>
         <button
           type="button"
           className="btn icon tiny"
-          aria-label="Light or dark"
+          aria-label="Switch theme"
           onClick={changeTheme}
         >
           <Icon name="theme" />
@@ -127,7 +127,7 @@ function State({ system: { status, cluster, lacking } }: { system: System }) {
     <div className="status">
       {health?.summary &&
         (hasNodes ? (
-          <a href="#system" title="Show all nodes">
+          <a href="#system" title="Show all machines">
             {health.summary}
           </a>
         ) : (

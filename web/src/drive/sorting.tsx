@@ -40,7 +40,7 @@ interface ListHeaderProps {
 /** Renders the column headers. Clicking one sorts by that column, or reverses the order. */
 export function ListHeader({ sorting, onSort }: ListHeaderProps) {
   return (
-    <div className="columns" role="toolbar" aria-label="Order">
+    <div className="columns" role="toolbar" aria-label="Sort by">
       {COLUMNS.map(({ by, title, className }) => {
         const isActive = sorting.by === by
         const direction = sorting.isDescending ? 'descending' : 'ascending'

@@ -39,7 +39,7 @@ export function Versions({ entry, byline, onOpen }: VersionsProps) {
       <ul className="lines chain">
         <li>
           <span className="grow">
-            Now
+            Current version
             <br />
             <Caption sizeBytes={entry.sizeBytes} byline={byline} />
           </span>
@@ -102,7 +102,7 @@ function Earlier({
           )}
           <ForWriters path={entry.path}>
             <button type="button" className="btn tiny line" onClick={() => bringBack(version)}>
-              Bring back
+              Restore
             </button>
           </ForWriters>
         </div>

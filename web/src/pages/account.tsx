@@ -48,14 +48,14 @@ export function Account() {
       <div className="scroll">
         <div className="account">
           <p className="muted">
-            You are logged in as <b>{user || 'the owner of this node'}</b>.
+            You are logged in as <b>{user || 'the owner of this drive'}</b>.
           </p>
           {error && <p className="warn">{error}</p>}
           {user === '' && (
             <section aria-label="Your account">
               <h2>Log in from other browsers</h2>
               <p className="muted">
-                The owner has no password. With an account, you need no command to log in.
+                The owner has no password. Create an account to log in without running a command.
               </p>
               <CreateOwnerAccount />
             </section>
@@ -89,7 +89,7 @@ function Password({
     const form = event.currentTarget
     const fields = new FormData(form)
     const newPassword = `${fields.get('new')}`
-    if (newPassword !== fields.get('again')) return setProblem('The new passwords differ.')
+    if (newPassword !== fields.get('again')) return setProblem('The new passwords don’t match.')
     setProblem('')
     setBusy(true)
     try {
@@ -99,7 +99,7 @@ function Password({
         endTokens: fields.has('end'),
       })
       form.reset()
-      showToast('Your password is changed')
+      showToast('Password changed')
       onChanged()
     } catch (thrown) {
       const known = thrown instanceof ApiError ? PROBLEMS[thrown.code] : undefined
@@ -112,7 +112,9 @@ function Password({
   return (
     <section aria-label="Password">
       <h2>Password</h2>
-      <p className="muted">A new password ends your other logins and removes your passkeys.</p>
+      <p className="muted">
+        Changing your password logs out your other sessions and removes your passkeys.
+      </p>
       <form onSubmit={submit}>
         {/* Password managers need a user name field. */}
         <input hidden readOnly autoComplete="username" value={user} />
@@ -132,13 +134,13 @@ function Password({
           />
         </label>
         <label>
-          <span className="caption">New password again</span>
+          <span className="caption">Confirm new password</span>
           <input name="again" type="password" autoComplete="new-password" required />
         </label>
         {tokens > 0 && (
           <label className="choice">
             <input name="end" type="checkbox" />
-            Also end my tokens and links. Do this if somebody else knew the old password.
+            Also revoke my tokens and links. Do this if someone else knew your old password.
           </label>
         )}
         {problem && (
@@ -155,8 +157,8 @@ function Password({
 }
 
 const PROBLEMS: Record<string, string> = {
-  permission_denied: 'The old password is wrong.',
-  resource_exhausted: 'There were too many attempts. Wait a minute.',
+  permission_denied: 'The old password is incorrect.',
+  resource_exhausted: 'Too many attempts. Wait a minute, then try again.',
 }
 
 function Passkeys({ user, account, after }: { user: string; account: AccountFacts; after: After }) {
@@ -164,8 +166,9 @@ function Passkeys({ user, account, after }: { user: string; account: AccountFact
     <section aria-label="Passkeys">
       <h2>Passkeys</h2>
       <p className="muted">
-        A passkey logs you in with a finger, a face or a PIN.
-        {!canUsePasskeys && ' To add one, open the drive by its name and with https.'}
+        A passkey lets you log in with your fingerprint, face or PIN.
+        {!canUsePasskeys &&
+          ' To add one, open the drive over HTTPS using its host name, not its IP address.'}
       </p>
       <ul className="two-lines">
         {account.passkeys.map(({ id, name, createdAtMs }) => (
@@ -175,7 +178,7 @@ function Passkeys({ user, account, after }: { user: string; account: AccountFact
             name={name}
             timeMs={createdAtMs}
             action="Remove"
-            onAction={() => after(removePasskey(id), 'The passkey is removed')}
+            onAction={() => after(removePasskey(id), 'Passkey removed')}
           >
             Added: {formatTime(createdAtMs)}
           </Line>
@@ -185,7 +188,7 @@ function Passkeys({ user, account, after }: { user: string; account: AccountFact
         <button
           type="button"
           className="btn line"
-          onClick={() => after(addPasskey(user), 'You can log in with this passkey now')}
+          onClick={() => after(addPasskey(user), 'Passkey added. You can now use it to log in')}
         >
           Add a passkey
         </button>
@@ -196,8 +199,8 @@ function Passkeys({ user, account, after }: { user: string; account: AccountFact
 
 function Logins({ account, after }: { account: AccountFacts; after: After }) {
   return (
-    <section aria-label="Logins">
-      <h2>Logins</h2>
+    <section aria-label="Sessions">
+      <h2>Sessions</h2>
       <ul className="two-lines">
         {account.logins.map(({ id, name, from, nodeName, createdAtMs, isCurrent }) => (
           <Line
@@ -205,12 +208,10 @@ function Logins({ account, after }: { account: AccountFacts; after: After }) {
             icon="laptop"
             name={isCurrent ? `${name} (this browser)` : name}
             timeMs={createdAtMs}
-            action={isCurrent ? 'Log out' : 'End'}
-            onAction={() =>
-              isCurrent ? void logOut() : after(endLogin(id), 'The login has ended')
-            }
+            action={isCurrent ? 'Log out' : 'Revoke'}
+            onAction={() => (isCurrent ? void logOut() : after(endLogin(id), 'Session revoked'))}
           >
-            {formatTime(createdAtMs)}, from {from}, at {nodeName}
+            {formatTime(createdAtMs)}, from {from}, via {nodeName}
           </Line>
         ))}
       </ul>
@@ -223,9 +224,7 @@ function Tokens({ tokens, after }: { tokens: readonly Token[]; after: After }) {
   return (
     <section aria-label="Tokens and links">
       <h2>Tokens and links</h2>
-      {tokens.length === 0 && (
-        <p className="muted">You have no tokens for programs, and no links for guests.</p>
-      )}
+      {tokens.length === 0 && <p className="muted">You have no API tokens or guest links.</p>}
       <ul className="two-lines">
         {tokens.map((token) => {
           const { id, label, share, paths, createdAtMs } = token
@@ -236,8 +235,8 @@ function Tokens({ tokens, after }: { tokens: readonly Token[]; after: After }) {
               icon={share === '' ? 'code' : 'share'}
               name={label || (share === '' ? `Token ${id}` : `Link to ${paths[0]}`)}
               timeMs={createdAtMs}
-              action="End"
-              onAction={() => after(removeToken(id), `The ${kind} has ended`)}
+              action="Revoke"
+              onAction={() => after(removeToken(id), `The ${kind} was revoked`)}
             >
               {rightsOf(token)}. Created: {formatTime(createdAtMs)}. {endOf(token, nowMs)}
             </Line>
@@ -249,14 +248,14 @@ function Tokens({ tokens, after }: { tokens: readonly Token[]; after: After }) {
 }
 
 function rightsOf({ share, role, paths }: Token): string {
-  if (share !== '') return share === 'drop' ? 'Guests add files' : 'Guests read'
-  if (role === 'admin') return 'Manages everything'
-  return `${role === 'reader' ? 'Reads' : 'Changes'} ${paths.includes('/') ? 'everything' : paths.join(', ')}`
+  if (share !== '') return share === 'drop' ? 'Guests can upload' : 'Guests can view'
+  if (role === 'admin') return 'Full admin access'
+  return `${role === 'reader' ? 'Can read' : 'Can edit'} ${paths.includes('/') ? 'everything' : paths.join(', ')}`
 }
 
 function endOf({ expiresAtMs }: Token, nowMs: number): string {
   if (expiresAtMs === 0) return 'Never expires.'
-  return expiresAtMs <= nowMs ? 'Has expired.' : `Expires ${formatExactTime(expiresAtMs)}.`
+  return expiresAtMs <= nowMs ? 'Expired.' : `Expires ${formatExactTime(expiresAtMs)}.`
 }
 
 interface LineProps {

@@ -19,17 +19,17 @@ export function AppLogin({ ticket }: { ticket: string }) {
     return (
       <Outcome
         title="Access granted"
-        text="Go back to the app. You can remove it at any time, under Devices."
+        text="You can return to the app now. To revoke its access at any time, go to Devices."
       />
     )
   }
-  if (error !== undefined) return <Outcome title="The login can’t be shown" text={error} />
+  if (error !== undefined) return <Outcome title="Couldn’t load the login request" text={error} />
   if (asker === undefined) return null
   if (!asker.isOpen) {
     return (
       <Outcome
-        title="This login has ended"
-        text="It was used already, or is too old. Log in again in the app."
+        title="This login request is no longer valid"
+        text="It has already been used or has expired. Start the login again in the app."
       />
     )
   }
@@ -52,13 +52,13 @@ export function AppLogin({ ticket }: { ticket: string }) {
       <Mark state="whole" />
       <h1>Let this app use your drive?</h1>
       <p>
-        It calls itself <b>{asker.app || 'nothing'}</b>, and asks from <b>{asker.address}</b>. You
-        are logged in as <b>{user || 'the owner'}</b>.
+        The app identifies itself as <b>{asker.app || '(no name)'}</b> and is connecting from{' '}
+        <b>{asker.address}</b>. You are logged in as <b>{user || 'the owner'}</b>.
       </p>
       <p className={asker.isSameAddress ? 'note' : 'note warn'}>
-        {!asker.isSameAddress && 'That is not the address of this browser. '}
-        Go on only if you have just begun this login yourself. If somebody has sent you this link,
-        they would get your files.
+        {!asker.isSameAddress && 'That is different from this browser’s address. '}
+        Continue only if you just started this login yourself. If someone sent you this link, they
+        would get access to your files.
       </p>
       <form className="fields add-device" onSubmit={grant}>
         <DeviceFields name={nameFor(asker.app)} />

@@ -60,7 +60,9 @@ export function Comparison({ conflict, onClose }: { conflict: Conflict; onClose(
       onClose()
     } catch (thrown) {
       const reason = thrown instanceof ApiError ? sentenceOf(thrown) : String(thrown)
-      setRefusal(hasChanged(thrown) ? 'A version has changed meanwhile. Look again.' : reason)
+      setRefusal(
+        hasChanged(thrown) ? 'One of the versions has just changed. Review them again.' : reason,
+      )
       setBusy(false)
       read()
     }
@@ -120,22 +122,22 @@ const SHORTENED_BYTES_MIN = 252
 
 function withoutOriginal(copyName: string): string {
   return new TextEncoder().encode(copyName).length < SHORTENED_BYTES_MIN
-    ? 'The original was moved or deleted. The version you keep gets its name.'
-    : 'The name of this copy may be shortened, so its original wasn’t found. Look for it in the same folder: it stays as it is.'
+    ? 'The original was moved or deleted. The version you keep will take its name.'
+    : 'The original wasn’t found, possibly because this copy’s name was shortened. Look for it in the same folder. It won’t be changed.'
 }
 
 function summaryOf(path: string, sides: readonly Side[], maySettle: boolean): string {
   const { entry: first } = sides[0]!
   const isAlone = sides.length === 1
-  if (isAlone && first.path === path) return 'This conflict is settled: no copy is left.'
+  if (isAlone && first.path === path) return 'This conflict has already been resolved.'
   const isSame = first.cid !== '' && sides.every(({ entry }) => entry.cid === first.cid)
   const isMarked = !isSame && sides.every(({ lines }) => lines !== undefined)
   return [
     first.path !== path && withoutOriginal(first.name),
-    !isAlone && isSame && 'The contents are the same.',
-    !isAlone && isMarked && 'Marked lines are missing in another version.',
-    !maySettle && 'You may only read here, so somebody else has to choose.',
-    maySettle && !isAlone && 'You can bring back what you don’t keep.',
+    !isAlone && isSame && 'The contents are identical.',
+    !isAlone && isMarked && 'Highlighted lines are missing from another version.',
+    !maySettle && 'You have read-only access here, so someone else must resolve this conflict.',
+    maySettle && !isAlone && 'Versions you don’t keep can be restored later.',
   ]
     .filter(Boolean)
     .join(' ')
@@ -200,7 +202,11 @@ function Preview({ entry }: { entry: Entry }) {
       ) : (
         <div className="no-preview">
           <Icon name="file" />
-          <p>{entry.kind === 'file' ? 'No preview. Download it to look inside.' : 'A symlink'}</p>
+          <p>
+            {entry.kind === 'file'
+              ? 'No preview available. Download the file to view it.'
+              : 'Symbolic link'}
+          </p>
         </div>
       )}
     </div>

@@ -38,7 +38,10 @@ export default function Conflicts() {
           <div className="empty">
             <Icon name="check" />
             <b>No conflicts</b>
-            <p>If two devices change the same file, sync keeps both versions. You choose here.</p>
+            <p>
+              If two devices change the same file, sync keeps both versions. You can choose between
+              them here.
+            </p>
           </div>
         )}
         <ul className="two-lines">

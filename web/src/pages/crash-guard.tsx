@@ -20,7 +20,7 @@ export class CrashGuard extends Component<{ children: ReactNode }> {
     return (
       <main className="center">
         <Mark state="away" />
-        <h1>This page can’t be shown.</h1>
+        <h1>This page couldn’t be loaded.</h1>
         <p>The drive may have been restarted or updated.</p>
         <button type="button" className="btn line" onClick={() => location.reload()}>
           Reload

@@ -18,7 +18,7 @@ export function DeviceFields({ name = '' }: { name?: string }) {
         <input
           name="name"
           defaultValue={name}
-          placeholder="Its host name"
+          placeholder="Defaults to its host name"
           autoCapitalize="none"
           pattern="[A-Za-z0-9][\w.\-]{0,62}"
         />
@@ -27,7 +27,7 @@ export function DeviceFields({ name = '' }: { name?: string }) {
         <label>
           <span className="caption">Belongs to</span>
           <select name="user" defaultValue="">
-            <option value="">me</option>
+            <option value="">Me</option>
             {others.map(({ name }) => (
               <option key={name}>{name}</option>
             ))}
@@ -35,13 +35,13 @@ export function DeviceFields({ name = '' }: { name?: string }) {
         </label>
       )}
       <label>
-        <span className="caption">Only these folders, with commas between them</span>
-        <input name="folders" placeholder="All that the person may use" />
+        <span className="caption">Limit to these folders (comma-separated)</span>
+        <input name="folders" placeholder="All folders the user can access" />
       </label>
       {own.role !== 'reader' && (
         <label className="choice">
           <input type="checkbox" name="readOnly" />
-          It may only read
+          Read-only access
         </label>
       )}
     </>

@@ -34,11 +34,11 @@ const STATES: Record<string, readonly [text: string, icon: string]> = {
   offline: ['Offline', 'power'],
   online: ['Online', 'check'],
   synced: ['Up to date', 'check'],
-  incomplete: ['Some files are left out', 'alert'],
+  incomplete: ['Some files were skipped', 'alert'],
   syncing: ['Syncing', 'retry'],
   paused: ['Paused', 'pause'],
   stopped: ['Stopped', 'alert'],
-  asking: ['Needs your answer', 'alert'],
+  asking: ['Needs your decision', 'alert'],
 }
 
 /** Lists the devices with their sync status, and lets the user add and remove devices. */
@@ -63,8 +63,8 @@ export function Devices() {
         {devices?.length === 0 && (
           <div className="empty">
             <Icon name="laptop" />
-            <b>No device uses the drive yet</b>
-            <p>A laptop can keep folders in sync, and a phone can upload its photos.</p>
+            <b>No devices yet</b>
+            <p>Add a laptop to keep folders in sync, or a phone to upload its photos.</p>
           </div>
         )}
         <ul className="two-lines device-list">
@@ -88,15 +88,15 @@ function Line({ device, onRemoved }: { device: Device; onRemoved(): void }) {
   const [text, icon] = STATES[state] ?? [state, 'info']
   const remove = () =>
     removeToken(id).then(() => {
-      showToast(isInvited ? 'The code has ended' : `${name} can’t use the drive any more`)
+      showToast(isInvited ? 'Invitation revoked' : `${name} no longer has access to the drive`)
       onRemoved()
     }, report)
   const folders = paths.includes('/') ? 'everything' : paths.join(', ')
   const facts = [
     user !== useStore(person).user && `Belongs to ${user || 'the owner'}`,
-    `${readOnly ? 'Reads' : 'Reads and changes'} ${folders}`,
+    `${readOnly ? 'Can read' : 'Can edit'} ${folders}`,
     contactOf(device),
-    device.isOutdated && `Needs an update: it has dps-node ${device.version}`,
+    device.isOutdated && `Needs an update (running dps-node ${device.version})`,
   ]
   return (
     <li>
@@ -125,7 +125,7 @@ function Line({ device, onRemoved }: { device: Device; onRemoved(): void }) {
         <div className="ask-first">
           <h2>Remove {name}?</h2>
           <p className="muted">
-            It can’t use the drive any more. The files in the drive stay, and so do those on {name}.
+            It will lose access to the drive. No files are deleted from the drive or from {name}.
           </p>
           <button type="button" className="btn line danger" onClick={remove}>
             Remove {name}
@@ -137,9 +137,9 @@ function Line({ device, onRemoved }: { device: Device; onRemoved(): void }) {
 }
 
 function contactOf({ state, lastContactMs, expiresAtMs }: Device): string {
-  if (state === 'invited') return `The code works until ${formatTimeInSentence(expiresAtMs)}`
-  if (lastContactMs === 0) return 'No contact yet'
-  return `Last contact: ${formatTimeInSentence(lastContactMs)}`
+  if (state === 'invited') return `Invitation valid until ${formatTimeInSentence(expiresAtMs)}`
+  if (lastContactMs === 0) return 'Never connected'
+  return `Last seen: ${formatTimeInSentence(lastContactMs)}`
 }
 
 /**
@@ -153,7 +153,7 @@ function PairLine({ pair, isPast }: { pair: Device['pairs'][number]; isPast: boo
   const facts = [
     isPast ? `Last report: ${text.toLowerCase()}` : text,
     plural(files, 'file'),
-    pending > 0 && `${plural(pending, 'change')} to go`,
+    pending > 0 && `${plural(pending, 'change')} pending`,
     problems > 0 && `${plural(problems, 'file')} can’t be synced`,
     message,
   ]
@@ -225,8 +225,8 @@ function Invite({ devices, onInvited }: { devices: readonly Device[]; onInvited(
       <h2>Add a device</h2>
       <DeviceFields />
       <p className="muted small">
-        A computer with dps-node joins by a command, and a phone with the Nextcloud app by a QR
-        code.
+        On a computer, you run a dps-node command. On a phone, you scan a QR code with the Nextcloud
+        app.
       </p>
       <div className="choices">
         <button type="submit" className="btn main">
@@ -246,7 +246,7 @@ function AppSteps({ app, joinedName }: { app: AppDevice; joinedName: string | un
     return (
       <div className="link-box add-device" role="status">
         <h2>{joinedName} has joined</h2>
-        <p>To back up its photos, switch on “Auto upload” in the app.</p>
+        <p>To back up its photos, turn on “Auto upload” in the app.</p>
       </div>
     )
   }
@@ -256,18 +256,18 @@ function AppSteps({ app, joinedName }: { app: AppDevice; joinedName: string | un
       <div className="link-box add-device">
         <h2>Log in with the Nextcloud app</h2>
         <p>
-          In the app, choose “Log in”, then the symbol of a QR code. If the app is on this device,{' '}
+          In the app, choose “Log in”, then tap the QR code icon. If the app is on this device,{' '}
           <a className="link" href={text}>
             open it
           </a>
           .
         </p>
         <p className="muted small">
-          Other programs log in at {address.origin} as {loginName}, with this password:
+          Other apps can log in at {address.origin} as {loginName}, with this password:
         </p>
         <CopiedText name="password" text={secret} />
         <p className="muted small">
-          It works until you remove the device, and is shown only now. Keep it secret.
+          This password works until you remove the device. It won’t be shown again. Keep it secret.
         </p>
         <AddressNote address={address} />
       </div>
@@ -288,7 +288,7 @@ function Steps({ invitation: { code, device, isLocalOnly }, joinedName }: StepsP
       <div className="link-box add-device" role="status">
         <h2>{joinedName} has joined</h2>
         <p>
-          To keep it running, also after a restart, run there:{' '}
+          To keep it running even after a restart, run this on that computer:{' '}
           <code>{formOfNewMachine(form).program} service install</code>
         </p>
       </div>
@@ -299,13 +299,13 @@ function Steps({ invitation: { code, device, isLocalOnly }, joinedName }: StepsP
       <h2>Run this on the other computer{needsClone(form) && ', in a clone of dps-node'}</h2>
       <CopiedText name="command" text={`${formOfNewMachine(form).program} device join ${code}`} />
       <p className="muted small">
-        It works once, until {formatTimeInSentence(device?.expiresAtMs ?? 0)}, and is shown only
-        now. Keep it secret.
+        This command works once, until {formatTimeInSentence(device?.expiresAtMs ?? 0)}. It won’t be
+        shown again. Keep it secret.
       </p>
       <GetProgram />
       {isLocalOnly && (
         <p className="note warn">
-          The nodes listen only on their own machine, so other computers can’t connect.
+          The drive accepts only local connections, so other computers can’t connect.
         </p>
       )}
     </div>

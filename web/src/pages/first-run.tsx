@@ -26,16 +26,16 @@ export function FirstRun({ system: { status }, onLeave }: FirstRunProps) {
           <rect x="12.75" y="12.75" width="9.5" height="9.5" rx="2.4" />
           <rect x="7.25" y="1.75" width="9.5" height="9.5" rx="2.4" />
         </svg>
-        <button type="button" className="btn icon" aria-label="Light or dark" onClick={changeTheme}>
+        <button type="button" className="btn icon" aria-label="Switch theme" onClick={changeTheme}>
           <Icon name="theme" />
         </button>
       </header>
       <main>
         <div className="hi">
-          <h1>This machine is a drive now.</h1>
+          <h1>Your drive is ready.</h1>
           <p>
-            Put something in. Then add a second machine, and no single one can take your files with
-            it.
+            Add some files. Then add a second machine, so that your files survive if one of them
+            fails.
           </p>
         </div>
         <ConnectionNote />
@@ -75,7 +75,7 @@ function Drop({ system: { name, disks = [], vaults } }: { system: System['status
         <ChooseFiles folder="/" className="link" testId="files">
           choose them
         </ChooseFiles>
-        . {formatBytes(free)} are free on <b>{name}</b>
+        . {formatBytes(free)} free on <b>{name}</b>
         {overflowNote(vaults)}.
       </p>
     </section>
@@ -83,9 +83,9 @@ function Drop({ system: { name, disks = [], vaults } }: { system: System['status
 }
 
 const STEPS = [
-  ['1 machine, now', 'If it fails, your files are gone with it.'],
-  ['2 machines', 'Nothing is lost if one fails. The drive goes on when it is back.'],
-  ['3 machines', 'One may fail, and you don’t notice.'],
+  ['1 machine (now)', 'If it fails, you lose your files.'],
+  ['2 machines', 'Nothing is lost if one fails. The drive resumes when that machine is back.'],
+  ['3 machines', 'If one fails, the drive keeps working.'],
 ] as const
 
 function Steps() {

@@ -77,7 +77,7 @@ export default function History({ folder, onOpen }: HistoryProps) {
     try {
       await restoreAt(block.height, path)
       await Promise.all([refreshAround([path]), readFolder(folder), read()])
-      showToast(`“${nameOf(path)}” is as it was: ${formatTime(block.time)}`)
+      showToast(`Restored “${nameOf(path)}” to the version from ${formatTime(block.time)}`)
     } catch (error) {
       report(error)
     }
@@ -90,7 +90,7 @@ export default function History({ folder, onOpen }: HistoryProps) {
     <>
       <header className="top then">
         <div className="grow">
-          <p className="caption">{nameOf(folder)}, as it was on</p>
+          <p className="caption">{nameOf(folder)}, as of</p>
           <h1>{formatMoment(block.time)}</h1>
         </div>
         <StepButton
@@ -111,7 +111,7 @@ export default function History({ folder, onOpen }: HistoryProps) {
         <ForWriters path={folder}>
           <button type="button" className="btn main" onClick={() => bringBack(folder)}>
             <Icon name="undo" small />
-            Bring back this folder
+            Restore this folder
           </button>
         </ForWriters>
       </header>
@@ -120,9 +120,9 @@ export default function History({ folder, onOpen }: HistoryProps) {
         <span className="grow">{since && <Summary parts={since.parts} />}</span>
         <span
           className="faint"
-          title="The nodes have signed this state. Nobody can change it unnoticed."
+          title="The drive’s machines have signed this state, so any tampering can be detected."
         >
-          Block {block.height.toLocaleString('en-US')}, signed by {plural(block.signers, 'node')}
+          Block {block.height.toLocaleString('en-US')}, signed by {plural(block.signers, 'machine')}
         </span>
       </div>
       <div className="scroll">
@@ -131,8 +131,8 @@ export default function History({ folder, onOpen }: HistoryProps) {
             <Icon name="history" />
             <b>
               {past.error.code === 'not_found'
-                ? `“${nameOf(folder)}” was not there yet`
-                : 'This moment can’t be shown'}
+                ? `“${nameOf(folder)}” didn’t exist at that time`
+                : 'Couldn’t load this point in history'}
             </b>
             {past.error.code !== 'not_found' && <p>{readErrorOf(past.error)}</p>}
           </div>
@@ -158,7 +158,7 @@ function Summary({ parts }: { parts: readonly string[] }) {
   if (parts.length === 0) return 'Nothing has changed since then'
   return (
     <>
-      Since then{' '}
+      Since then:{' '}
       {parts.map((part, index) => (
         <Fragment key={part}>
           {index > 0 && ', '}
@@ -174,10 +174,10 @@ function NoHistory({ onSeal }: { onSeal(): void }) {
     <div className="empty">
       <Icon name="history" />
       <b>No history yet</b>
-      <p>The drive is kept as it is an hour after each change.</p>
+      <p>The drive’s state is saved to history within an hour of each change.</p>
       <ForWriters path="/">
         <button type="button" className="btn line" onClick={onSeal}>
-          Keep this moment
+          Save current state
         </button>
       </ForWriters>
     </div>
@@ -237,10 +237,10 @@ function PastEntry({ entry, since, onOpen, onBringBack }: PastEntryProps) {
           <button
             type="button"
             className="btn tiny line"
-            aria-label={`Bring back ${name}`}
+            aria-label={`Restore ${name}`}
             onClick={() => onBringBack(path)}
           >
-            Bring back
+            Restore
           </button>
         </ForWriters>
       )}

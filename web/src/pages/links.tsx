@@ -22,7 +22,7 @@ export function Links() {
   const [nowMs] = useState(Date.now)
   const remove = ({ id, path }: Link) =>
     removeLink(id).then(() => {
-      showToast(`The link to “${nameOf(path)}” has ended`)
+      showToast(`The link to “${nameOf(path)}” was revoked`)
       read()
     }, report)
   return (
@@ -69,7 +69,7 @@ function Line({ link, nowMs, onRemove }: LineProps) {
       <span className="grow">
         <span className="cut what">{name}</span>
         <span className="cut caption">
-          {hasEnded ? 'This link has ended.' : describeLink(link)}
+          {hasEnded ? 'This link has expired.' : describeLink(link)}
           {by}
         </span>
       </span>

@@ -37,17 +37,18 @@ export function Login({ endedFor, onLogin }: LoginProps) {
     event.preventDefault()
     const fields = new FormData(event.currentTarget)
     const open = () => openWithPassword(`${fields.get('user')}`, `${fields.get('password')}`)
-    void logIn(open, 'The name or the password is wrong.')
+    void logIn(open, 'Incorrect name or password.')
   }
   const withPasskey = () =>
-    logIn(openWithPasskey, 'This passkey does not work here. Log in with the password.')
+    logIn(openWithPasskey, 'This passkey wasn’t recognized. Log in with your password instead.')
   return (
     <main className="center">
       <Mark state="whole" />
       <h1>Log in to the drive</h1>
       {endedFor !== undefined && (
         <p role="status">
-          Your login has ended.{isUploading() && ' Your uploads continue when you log in again.'}
+          Your session has ended.
+          {isUploading() && ' Your uploads will resume when you log in again.'}
         </p>
       )}
       <form className="form" onSubmit={withPassword}>
@@ -80,17 +81,19 @@ export function Login({ endedFor, onLogin }: LoginProps) {
         )}
         {other.value && (
           <a className="btn line" href="/v1/openid/login">
-            Log in at {other.value}
+            Log in with {other.value}
           </a>
         )}
       </form>
-      <p className="muted small">Forgot your password? An administrator can give you a new one.</p>
+      <p className="muted small">Forgot your password? Ask an administrator to reset it.</p>
       {!endedFor && (
         <details className="for-owner small" open={endedFor === ''}>
           <summary>Is this your own drive?</summary>
-          <p className="muted">On its machine, this command opens it without a password:</p>
+          <p className="muted">To log in without a password, run this on the drive’s machine:</p>
           <Command words="web" />
-          <p className="muted">Behind a reverse proxy, logins need the setting api.public_url.</p>
+          <p className="muted">
+            Behind a reverse proxy, you must set api.public_url for logins to work.
+          </p>
         </details>
       )}
       {location.protocol === 'https:' && (
@@ -113,10 +116,9 @@ export function loginError(thrown: unknown, whenWrong: string): string {
   if (code === 'resource_exhausted') return 'Too many attempts. Wait a minute, then try again.'
   // The node doesn't recognize this page's origin.
   if (code === 'permission_denied')
-    return `This drive refuses logins at ${location.origin}. Tell its owner.`
-  if (code === 'unavailable')
-    return 'This node is cut off from the other machines. Try again later.'
-  return 'The node does not answer.'
+    return `This drive doesn’t accept logins at ${location.origin}. Contact its owner.`
+  if (code === 'unavailable') return 'The drive can’t reach its other machines. Try again later.'
+  return 'The drive is not responding.'
 }
 
 /** Renders the page shown when the node is not responding or, with `isCutOff`, has no quorum. */
@@ -125,12 +127,12 @@ export function Away({ isCutOff = false }) {
     <main className="center">
       <Mark state="away" />
       <h1>
-        {isCutOff ? 'This node is cut off from the other machines.' : 'This node does not answer.'}
+        {isCutOff ? 'The drive can’t reach its other machines.' : 'The drive is not responding.'}
       </h1>
       <p>
         {isCutOff
-          ? 'It can’t check your access until they are back.'
-          : 'It was stopped, or is starting.'}{' '}
+          ? 'It can’t verify your access until they are back online.'
+          : 'It may be stopped or still starting.'}{' '}
         Nothing is lost.
       </p>
       <button type="button" className="btn line" onClick={() => location.reload()}>

@@ -54,7 +54,7 @@ export function CreateOwnerAccount({ onCreated }: { onCreated?(): void }) {
     const name = text('name').toLowerCase()
     const password = text('password', { isExact: true })
     if (password !== text('again', { isExact: true })) {
-      throw new ApiError('invalid_argument', 'the passwords differ')
+      throw new ApiError('invalid_argument', 'the passwords don’t match')
     }
     await setUser({ name, password, role: 'admin', paths: ['/'], isNew: true })
     setOpen(false)
@@ -70,7 +70,7 @@ export function CreateOwnerAccount({ onCreated }: { onCreated?(): void }) {
         <form className="form owner-account" onSubmit={create}>
           <h2>Create your account</h2>
           <p className="muted">
-            It is an administrator’s account: it can use all files, and manage people, backups and
+            This is an administrator account. It can access all files and manage people, backups and
             machines.
           </p>
           <Field label="Name" name="name" autoComplete="username" maxLength={64} />
@@ -81,7 +81,7 @@ export function CreateOwnerAccount({ onCreated }: { onCreated?(): void }) {
             minLength={8}
             maxLength={256}
           />
-          <Field label="Repeat it" name="again" type="password" />
+          <Field label="Confirm password" name="again" type="password" />
           <Failure error={error} />
           <Submit isBusy={isBusy}>Create account</Submit>
         </form>

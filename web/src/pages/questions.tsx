@@ -41,19 +41,19 @@ export function QuestionNotes() {
         <div key={question.id} className="note warn question-note" role="status">
           <Icon name="alert" small />
           <p className="grow">
-            <b>{question.computer} waits for your answer.</b> {sentenceOf(question)}
+            <b>{question.computer} is waiting for your decision.</b> {sentenceOf(question)}
           </p>
           <button
             type="button"
             className="btn line"
-            aria-label={`Answer ${question.computer}`}
+            aria-label={`Review changes for ${question.computer}`}
             onClick={() => setOpened(question)}
           >
-            Answer
+            Review
           </button>
         </div>
       ))}
-      <MessageBox title="Answer a question of sync" isOpen={opened !== undefined} onClose={close}>
+      <MessageBox title="Review sync changes" isOpen={opened !== undefined} onClose={close}>
         {opened && <Question question={opened} onDone={close} />}
       </MessageBox>
     </>
@@ -69,8 +69,8 @@ function Question({ question, onDone }: { question: SyncQuestion; onDone(): void
     setSending(true)
     const told =
       choice === 'apply'
-        ? 'Your computers carry out these changes'
-        : 'Your computers keep these files'
+        ? 'Your computers will apply these changes'
+        : 'Your computers will keep these files'
     answerQuestion({ id, choice })
       .then(() => showToast(told), report)
       .finally(onDone)
@@ -84,16 +84,16 @@ function Question({ question, onDone }: { question: SyncQuestion; onDone(): void
       <h2>{action}?</h2>
       <p>
         {isInDrive
-          ? `They have changed on ${computer}`
-          : `They have changed in the drive, but not yet on ${computer}`}
-        , in <bdi>{folder}</bdi>. Sync has waited since {formatTimeInSentence(askedAtMs)}.
+          ? `These files were changed on ${computer}`
+          : `These files were changed in the drive, but not yet on ${computer}`}
+        , in <bdi>{folder}</bdi>. Sync has been waiting since {formatTimeInSentence(askedAtMs)}.
       </p>
       {encrypted > 0 && (
         <div className="note bad">
           <Icon name="alert" small />
           <p>
             <b>{encryptedText(encrypted)}</b> If this is ransomware, first stop it on{' '}
-            {isInDrive ? computer : 'the computer that has changed them'}. Then keep the files.
+            {isInDrive ? computer : 'the computer that changed them'}. Then choose “Keep the files”.
           </p>
         </div>
       )}
@@ -109,8 +109,8 @@ function Question({ question, onDone }: { question: SyncQuestion; onDone(): void
         ))}
       </ul>
       <p className="muted small">
-        Keeping brings removed files back, and keeps both versions of replaced ones. Your answer
-        holds for the drive and all computers, and only for these changes.
+        “Keep the files” restores removed files and keeps both versions of replaced files. Your
+        choice applies to the drive and all computers, but only to these changes.
       </p>
       {places.every(({ path }) => mayChange(who, path)) ? (
         <div className="choices">
@@ -132,7 +132,9 @@ function Question({ question, onDone }: { question: SyncQuestion; onDone(): void
           </button>
         </div>
       ) : (
-        <p className="note">You may not change these files. Ask an admin to answer.</p>
+        <p className="note">
+          You don’t have permission to change these files. Ask an admin to decide.
+        </p>
       )}
     </div>
   )
@@ -163,7 +165,7 @@ function labelOf(place: SyncQuestion['places'][number]): string {
 
 function sentenceOf(question: SyncQuestion): string {
   const { isInDrive, encrypted } = question
-  const sentence = `Sync would ${changesOf(totalsOf(question))} ${isInDrive ? 'in the drive' : 'there'}.`
+  const sentence = `Sync would ${changesOf(totalsOf(question))} ${isInDrive ? 'in the drive' : 'on that computer'}.`
   return encrypted > 0 ? `${sentence} ${encryptedText(encrypted)}` : sentence
 }
 

@@ -54,9 +54,9 @@ export function SecondMachine({ title = 'Add a second machine' }) {
       <div className="second" role="status">
         <h2>{joined.name || 'The machine'} has joined.</h2>
         <p className="muted">
-          The overview shows when your files have their copies there.{' '}
+          The overview will show when your files have been copied to it.{' '}
           <button type="button" className="link" onClick={() => setInvitation(undefined)}>
-            Add another one
+            Add another machine
           </button>
         </p>
       </div>
@@ -78,7 +78,7 @@ export function SecondMachine({ title = 'Add a second machine' }) {
           <li>
             <span>2</span>
             <div>
-              Then, in a second terminal {needsClone(form) ? 'in that clone' : 'there'}
+              Then, in a second terminal {needsClone(form) ? 'in that clone' : 'on that computer'}
               {command ? (
                 <CopiedCommand text={command} />
               ) : (
@@ -91,7 +91,7 @@ export function SecondMachine({ title = 'Add a second machine' }) {
         </ol>
         {invitation && (
           <p className="small muted">
-            For one machine that can reach this one, until{' '}
+            The new machine must be able to reach this one. The command works once, until{' '}
             {formatTime(Date.parse(invitation.expires)).replace('Today, ', '')}.{' '}
             <button type="button" className="link" onClick={invite}>
               New invitation
@@ -101,8 +101,8 @@ export function SecondMachine({ title = 'Add a second machine' }) {
         {invitation && (
           <>
             <p className="small muted">
-              If the drive runs on one machine, the new one joins as a spare. It gets a copy of
-              everything, and may be off at any time.
+              If the drive currently runs on one machine, the new one joins as a spare. It keeps a
+              copy of everything and can be turned off at any time.
             </p>
             <label className="choice">
               <input
@@ -110,7 +110,7 @@ export function SecondMachine({ title = 'Add a second machine' }) {
                 checked={isFullTime}
                 onChange={({ target }) => setFullTime(target.checked)}
               />
-              It is always on: let changes wait for it too
+              The new machine is always on (changes will wait for it too)
             </label>
           </>
         )}
@@ -123,9 +123,7 @@ export function SecondMachine({ title = 'Add a second machine' }) {
         <Suspense fallback={<div className="qr" />}>
           <figure className="qr">
             <QrCode text={command} />
-            <figcaption className="caption">
-              The same command, for a machine with a camera
-            </figcaption>
+            <figcaption className="caption">Scan to copy the command</figcaption>
           </figure>
         </Suspense>
       )}
@@ -159,9 +157,9 @@ function OpenInvitations({ shownId, onEnded }: OpenInvitationsProps) {
         <p key={id} className="small muted">
           {id === shownId
             ? 'Don’t need this invitation?'
-            : `An invitation from ${createdBy} is open for ${plural(usesLeft, 'machine')}, until ${formatTime(Date.parse(expires)).replace('Today, ', '')}.`}{' '}
+            : `An invitation from ${createdBy} is still valid for ${plural(usesLeft, 'machine')}, until ${formatTime(Date.parse(expires)).replace('Today, ', '')}.`}{' '}
           <button type="button" className="link" onClick={() => end(id)}>
-            End it
+            Revoke it
           </button>
         </p>
       ))}
@@ -172,7 +170,7 @@ function OpenInvitations({ shownId, onEnded }: OpenInvitationsProps) {
 function CopiedCommand({ text }: { text: string }) {
   const copy = async () => {
     await copyText(text)
-    showToast('The command is copied')
+    showToast('Command copied')
   }
   return (
     <code className="flex">

@@ -38,11 +38,11 @@ interface Refusal {
  */
 function refusalOf(thrown: unknown): Refusal {
   const code = thrown instanceof ApiError ? thrown.code : ''
-  const ask = 'Ask the person who gave you the link.'
-  if (code === 'unauthenticated') return { title: 'This link has ended.', advice: ask }
-  if (code === 'not_found') return { title: 'The shared files are not here.', advice: ask }
+  const ask = 'Contact the person who sent you the link.'
+  if (code === 'unauthenticated') return { title: 'This link is no longer valid.', advice: ask }
+  if (code === 'not_found') return { title: 'The shared files couldn’t be found.', advice: ask }
   const title =
-    code === 'offline' ? 'This drive does not answer.' : 'This drive can’t open the link now.'
+    code === 'offline' ? 'This drive is not responding.' : 'This link can’t be opened right now.'
   return { title, advice: 'Keep the link, and try again later.' }
 }
 
@@ -106,15 +106,15 @@ export function Share({ link }: { link: string }) {
             </>
           )}
         </span>
-        <button type="button" className="btn icon" aria-label="Light or dark" onClick={changeTheme}>
+        <button type="button" className="btn icon" aria-label="Switch theme" onClick={changeTheme}>
           <Icon name="theme" />
         </button>
       </header>
       <main>
         {sinceMs !== undefined && (
           <p className="note warn" role="status">
-            This may be out of date: changes since {formatTimeInSentence(sinceMs)} are not known
-            here.
+            This may be out of date: changes made since {formatTimeInSentence(sinceMs)} may be
+            missing.
           </p>
         )}
         <div className="head">
@@ -122,7 +122,7 @@ export function Share({ link }: { link: string }) {
             <h1>{folder === '' ? share.name : folder.split('/').at(-1)}</h1>
             <p className="muted">
               {canAdd
-                ? `You can add files${until}. Others with this link don’t see them.`
+                ? `You can upload files${until}. Other people with this link can’t see them.`
                 : `${count}, ${formatBytes(bytes)}. You can open and download them${until}.`}
             </p>
           </div>
@@ -139,7 +139,7 @@ export function Share({ link }: { link: string }) {
         {folder !== '' && (
           <button type="button" className="btn line" onClick={() => setFolder(above.at(-1)!)}>
             <Icon name="up" />
-            One folder up
+            Parent folder
           </button>
         )}
         {canAdd ? (
@@ -239,13 +239,13 @@ function Password({ link, onOpen }: { link: string; onOpen(): void }) {
       await openShare(link, `${new FormData(event.currentTarget).get('password')}`)
       onOpen()
     } catch (thrown) {
-      setError(loginError(thrown, 'The password is wrong.'))
+      setError(loginError(thrown, 'Incorrect password.'))
     }
   }
   return (
     <main className="center">
       <Mark state="whole" />
-      <h1>This link has a password</h1>
+      <h1>This link is password-protected</h1>
       <form className="form" onSubmit={enter}>
         <label>
           Password
@@ -260,7 +260,7 @@ function Password({ link, onOpen }: { link: string; onOpen(): void }) {
           Open
         </button>
       </form>
-      <p className="muted small">The person who gave you the link knows it.</p>
+      <p className="muted small">Ask the person who sent you the link for the password.</p>
     </main>
   )
 }
@@ -272,10 +272,9 @@ interface DropProps {
 
 function roomText({ bytes, files }: Shared['room'] = {}): string {
   if (bytes === 0 || files === 0) return 'This link is full.'
-  if (bytes === undefined)
-    return files ? `This link has room for ${plural(files, 'more file')}.` : ''
+  if (bytes === undefined) return files ? `You can upload ${plural(files, 'more file')}.` : ''
   const count = files === undefined ? '' : `, in up to ${plural(files, 'file')}`
-  return `This link has room for ${formatBytes(bytes)} more${count}.`
+  return `You can upload ${formatBytes(bytes)} more${count}.`
 }
 
 function Drop({ link, room: first }: DropProps) {
@@ -318,7 +317,7 @@ function Drop({ link, room: first }: DropProps) {
       <div aria-live="polite">
         {added.map((name, at) => (
           // biome-ignore lint/suspicious/noArrayIndexKey: the list only grows
-          <p key={at}>{name} has arrived.</p>
+          <p key={at}>{name} was uploaded.</p>
         ))}
       </div>
     </section>

@@ -13,7 +13,7 @@ interface Past {
   readonly changes: readonly Change[]
 }
 
-const SAME: Since = { text: 'Still the same', isSame: true }
+const SAME: Since = { text: 'Unchanged', isSame: true }
 const DELETED: Since = { text: 'Deleted', isSame: false }
 const CHANGED: Since = { text: 'Changed', isSame: false }
 
@@ -34,7 +34,7 @@ export function sinceThen({ entries, changes }: Past, now: readonly Entry[]) {
     if (today === undefined) return DELETED
     if (kind !== 'directory') return today.cid === cid && today.kind === kind ? SAME : CHANGED
     const count = changes.filter((change) => change.path.startsWith(`${path}/`)).length
-    return count === 0 ? SAME : { text: `${plural(count, 'change')} in it`, isSame: false }
+    return count === 0 ? SAME : { text: `${plural(count, 'change')} inside`, isSame: false }
   }
   const before = new Set(entries.map(({ path, currentPath }) => currentPath || path))
   const stayed = entries.filter((entry) => !hasMoved(entry))

@@ -97,7 +97,7 @@ export function Timeline({ blocks, index, onChange }: TimelineProps) {
       className="timeline"
       role="slider"
       tabIndex={0}
-      aria-label="Moment"
+      aria-label="Point in time"
       aria-valuemin={1}
       aria-valuemax={blocks.length}
       aria-valuenow={index + 1}

@@ -85,7 +85,7 @@ export function Trash() {
           <div className="empty">
             <Icon name="trash" />
             <b>Nothing in the trash</b>
-            <p>Whatever you delete stays here for a while.</p>
+            <p>Deleted items are kept here for a limited time.</p>
           </div>
         )}
         <ul className="two-lines">
@@ -110,7 +110,7 @@ function OwnQuotas({ onChanged }: { onChanged(): void }) {
     onChanged()
   }
   return (mayEmptyAll ? [] : quotas).map((quota) => (
-    <section key={quota.path} className="own-quota" aria-label={`Room in ${quota.path}`}>
+    <section key={quota.path} className="own-quota" aria-label={`Space in ${quota.path}`}>
       <QuotaUse quota={quota} onChanged={changed} />
     </section>
   ))
@@ -131,19 +131,19 @@ function Question({ items, sealed: { files, mayDestroy }, onKeep, onEmpty }: Que
       <Icon name="alert" small />
       <p className="grow">
         <b>
-          {isKept ? 'What the history doesn’t contain' : plural(items, 'item')} will be gone for
-          good.
+          {isKept ? 'Items that aren’t part of the history' : plural(items, 'item')} will be
+          permanently deleted.
         </b>
         {isTaken &&
-          ` The history loses ${plural(files, 'file')}: going back in time won’t bring ${files === 1 ? 'it' : 'them'} back.`}
-        {isKept && ` Only an admin can delete the ${plural(files, 'file')} that it contains.`}
+          ` This also removes ${plural(files, 'file')} from the history, so you won’t be able to restore ${files === 1 ? 'it' : 'them'} from there.`}
+        {isKept && ` Only an admin can delete the ${plural(files, 'file')} in the history.`}
       </p>
       <button type="button" className="btn tiny" onClick={onKeep}>
-        Keep
+        Cancel
       </button>
       {isTaken && (
         <button type="button" className="btn tiny" onClick={() => onEmpty('keep')}>
-          Delete only the rest
+          Delete, but keep history
         </button>
       )}
       <button
@@ -151,7 +151,7 @@ function Question({ items, sealed: { files, mayDestroy }, onKeep, onEmpty }: Que
         className="btn tiny danger"
         onClick={() => onEmpty(isTaken ? 'destroy' : undefined)}
       >
-        Delete for good
+        Delete permanently
       </button>
     </div>
   )
@@ -178,10 +178,10 @@ function Line({ version }: { version: PastVersion }) {
         <button
           type="button"
           className="btn tiny line"
-          aria-label={`Bring back ${name}`}
+          aria-label={`Restore ${name}`}
           onClick={() => bringBack(version)}
         >
-          Bring back
+          Restore
         </button>
       </ForWriters>
     </li>

@@ -12,7 +12,7 @@ const STEPS = [
   ],
   [
     'iPhone and iPad',
-    'Open the file and install the profile. Then switch it on in Settings, General, About, Certificate Trust Settings.',
+    'Open the file and install the profile. Then turn it on in Settings > General > About > Certificate Trust Settings.',
   ],
   ['Android', 'In Settings, search for “CA certificate”, and choose the file.'],
   [
@@ -28,10 +28,10 @@ export function Trust() {
       <Mark state="whole" />
       <h1>Trust this drive</h1>
       <p className="trust">
-        Browsers warn of this drive, because it has made its certificate itself. Install its
-        certificate once on each device. It can vouch only for names and addresses in your own
-        network. If your device shows its fingerprint, compare it with the one that the node printed
-        at its start.
+        Browsers show a security warning because this drive issued its own certificate. Install the
+        certificate once on each device. It is valid only for names and addresses on your own
+        network. If your device shows a fingerprint, compare it with the one that dps-node printed
+        at startup.
       </p>
       <a className="btn main" href="/ca.crt" download="drive.crt">
         Download the certificate

@@ -56,7 +56,7 @@ function NoPreview({ entry, isSmall = true }: { entry: Entry; isSmall?: boolean 
   return (
     <div className="no-preview">
       <Icon name={entry.kind === 'directory' ? 'folder' : kindOfFile(entry.name)} />
-      {!isSmall && <p>This kind of file can only be downloaded.</p>}
+      {!isSmall && <p>No preview available. Download the file to open it.</p>}
     </div>
   )
 }
@@ -81,7 +81,7 @@ function Video({ entry, onDownload }: { entry: Entry; onDownload(): void }) {
         </button>
         {problem === 'no-picture' && (
           <button type="button" className="btn line" onClick={() => setWantsSound(true)}>
-            Play only the sound
+            Play audio only
           </button>
         )}
       </div>
@@ -145,7 +145,7 @@ function NoImage({ entry }: { entry: Entry }) {
   return (
     <div className="no-preview">
       <Icon name="image" />
-      <p>This picture can't be shown.</p>
+      <p>This image can’t be displayed.</p>
       {missing && <p>This build of dps-node has no decoder for HEIC photos.</p>}
     </div>
   )

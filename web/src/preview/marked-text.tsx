@@ -36,7 +36,9 @@ export function MarkedText({ lines, others }: MarkedTextProps) {
         // biome-ignore lint/suspicious/noArrayIndexKey: a line has nothing but its position
         return <Line key={at}>{`${line}\n`}</Line>
       })}
-      {from + LINES_MAX < lines.length && <i>The rest is not shown. Download it to see all.</i>}
+      {from + LINES_MAX < lines.length && (
+        <i>The rest is not shown. Download the file to see all of it.</i>
+      )}
     </pre>
   )
 }

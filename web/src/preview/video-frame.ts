@@ -52,7 +52,8 @@ async function firstFrame(url: string, signal: AbortSignal): Promise<string> {
       }
       Object.assign(video, { muted: true, playsInline: true, preload: 'metadata', src: url })
     })
-    if (video.videoWidth === 0) throw new Error('This browser can only play the sound.')
+    if (video.videoWidth === 0)
+      throw new Error('This browser can play only the audio of this video.')
     const scale = Math.min(1, SIDE / Math.max(video.videoWidth, video.videoHeight))
     const canvas = document.createElement('canvas')
     canvas.width = Math.ceil(video.videoWidth * scale)

@@ -48,9 +48,9 @@ export function report(error: unknown): void {
 /** Returns the user-facing message for a failed read. Use {@link sentenceOf} for failed changes. */
 export function readErrorOf(error: ApiError): string {
   const { code } = error
-  if (code === 'offline') return 'The node does not answer.'
+  if (code === 'offline') return 'The drive is not responding.'
   if (code !== 'unavailable' && code !== 'deadline_exceeded') return sentenceOf(error)
-  return 'This can’t be shown now: the node does not reach the other machines.'
+  return 'This can’t be loaded right now because the drive can’t reach its other machines.'
 }
 
 /**
@@ -58,14 +58,14 @@ export function readErrorOf(error: ApiError): string {
  * from other users.
  */
 export function sentenceOf({ code, sentence }: ApiError): string {
-  if (code === 'offline') return 'The node does not answer. Nothing was changed.'
-  if (code === 'already_exists') return 'There is something with this name already.'
-  if (code === 'unavailable') return 'The drive can only be read now.'
+  if (code === 'offline') return 'The drive is not responding. Nothing was changed.'
+  if (code === 'already_exists') return 'An item with this name already exists.'
+  if (code === 'unavailable') return 'The drive is read-only right now.'
   if (person.value.role === 'admin') return sentence
-  if (code === 'data_loss') return 'This file can’t be read. Tell an administrator.'
+  if (code === 'data_loss') return 'This file can’t be read. Contact an administrator.'
   if (code === 'internal')
-    return 'The drive has failed. If it happens again, tell an administrator.'
-  return code === 'resource_exhausted' ? `${sentence} An administrator can help.` : sentence
+    return 'Something went wrong. If it happens again, contact an administrator.'
+  return code === 'resource_exhausted' ? `${sentence} Ask an administrator for help.` : sentence
 }
 
 /** Returns the last component of a path, or "Drive" for the root. */
@@ -145,7 +145,7 @@ async function moveAll(moves: readonly Move[], text: string): Promise<void> {
   const shown = toast.value
   const names = await peopleLeftBehind(moves)
   if (names === '' || toast.value !== shown) return
-  const warning = `What ${names} may do there doesn’t follow: check it in Settings, under People.`
+  const warning = `Folder access for ${names} still points to the old location. Review it under People in Settings.`
   showToast(`${text}. ${warning}`, { undo })
 }
 
@@ -201,7 +201,7 @@ async function removeAll(paths: readonly string[]): Promise<number[]> {
     for (const path of paths) {
       const change = await removePath(path)
       if (change !== undefined) changes.push(change)
-      else showToast(`“${nameOf(path)}” is gone for good: this drive keeps no trash`)
+      else showToast(`“${nameOf(path)}” was permanently deleted because the trash is turned off`)
     }
   } catch (error) {
     report(error)
@@ -216,7 +216,7 @@ export async function bringBack(past: PastVersion): Promise<void> {
   try {
     const { path, version } = await restore(past)
     await refreshAround([path])
-    showToast(`${whatOf([path])} is back`, { undo: () => void undoAll([version], [path]) })
+    showToast(`Restored ${whatOf([path])}`, { undo: () => void undoAll([version], [path]) })
   } catch (error) {
     report(error)
   }

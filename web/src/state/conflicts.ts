@@ -75,8 +75,8 @@ export async function keepOne(path: string, kept: Entry, sides: readonly Entry[]
     others.length === 0
       ? ''
       : others.length > 1
-        ? '. The others can be brought back'
-        : `. The other is ${isEarlier ? 'among its versions' : 'in the trash'}`
+        ? '. The others can be restored'
+        : `. The other is ${isEarlier ? 'in its version history' : 'in the trash'}`
   showToast(`Kept one version of “${nameOf(path)}”${rest}`, {
     undo: () => void undoAll([change], [path]),
   })
@@ -99,7 +99,7 @@ export async function keepAll(path: string, sides: readonly Entry[]): Promise<vo
   } finally {
     await refreshAround([path])
     if (changes.length > 0) {
-      const text = `Kept ${names.join(', ')} beside “${nameOf(path)}”`
+      const text = `Kept ${names.join(', ')} alongside “${nameOf(path)}”`
       showToast(text, { undo: () => void undoAll(changes, [path]) })
     }
   }

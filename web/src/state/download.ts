@@ -22,7 +22,7 @@ function downloadFrom(chosen: readonly Entry[]): void {
     link.href = `${fileUrl(parentOf(first.path))}?zip${names}`
   } else link.href = first.kind === 'directory' ? `${fileUrl(first.path)}?zip` : contentUrl(first)
   if (link.href.length > URL_CHARACTERS_MAX) {
-    showToast('Too many at once. Download their folder, or choose fewer.')
+    showToast('Too many items to download at once. Select fewer, or download the whole folder.')
     return
   }
   // The node chooses the name of a zip file.

@@ -26,7 +26,7 @@ export async function changeShownLink(link: Link, change: LinkChange): Promise<v
   try {
     const changed = await changeLink(link.id, change)
     shownLink.set({ ...link, ...changed })
-    showToast('The link is changed')
+    showToast('Link updated')
   } catch (error) {
     report(error)
   }

@@ -59,8 +59,9 @@ export function describePublic({ read, list, upload, remove, hasPublicObjects }:
   const rights = Object.entries({ read, list, upload, delete: remove })
     .filter(([, patterns]) => patterns.length > 0)
     .map(([verb, patterns]) => `${verb} ${patterns.includes('*') ? 'everything' : some(patterns)}`)
-  if (hasPublicObjects && !read.includes('*')) rights.push('read files with the ACL public-read')
-  return `Anybody can ${rights.join('; ') || 'use no files'}.`
+  if (hasPublicObjects && !read.includes('*'))
+    rights.push('read files that have the public-read ACL')
+  return `Anyone can ${rights.join('; ') || 'reach this bucket, but not its files'}.`
 }
 
 function some(patterns: readonly string[]): string {
@@ -74,7 +75,7 @@ export async function makePrivate(bucket: PublicBucket): Promise<void> {
   try {
     await withdrawPublic(nameOfBucket(bucket))
     publicBuckets.set(publicBuckets.value.filter(({ path }) => path !== bucket.path))
-    showToast(`“${nameOfBucket(bucket)}” is private now`)
+    showToast(`“${nameOfBucket(bucket)}” is now private`)
   } catch (error) {
     report(error)
   }

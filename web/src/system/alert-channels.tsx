@@ -16,7 +16,7 @@ import { capitalised } from './sentence'
 
 const EVERY_MS = 10_000
 const KINDS = [
-  ['mail', 'By mail'],
+  ['mail', 'By email'],
   ['webhook', 'To a webhook'],
 ] as const
 
@@ -25,7 +25,7 @@ export function AlertChannels({ watched: { nodes } }: PageProps) {
   const { value: channels, error, read } = useAnswer(listAlertChannels, '', EVERY_MS)
   const [isAdding, setAdding] = useState(false)
   const saved = () => {
-    showToast('Saved. Check that the test message has arrived')
+    showToast('Saved. Check that you received the test message')
     setAdding(false)
     read()
   }
@@ -38,8 +38,9 @@ export function AlertChannels({ watched: { nodes } }: PageProps) {
       </header>
       <div className="page">
         <p className="muted">
-          You get a message when a problem has lasted for 30 seconds, and when it ends.
-          {nodes.length < 2 && ' Only a second machine can tell you that this one has stopped.'}
+          You are notified when a problem has lasted for 30 seconds, and again when it is resolved.
+          {nodes.length < 2 &&
+            ' To be notified when this machine goes offline, you need a second machine.'}
         </p>
         {error && <p className="warn">{error}</p>}
         {channels?.map((channel) => (
@@ -51,7 +52,7 @@ export function AlertChannels({ watched: { nodes } }: PageProps) {
           ) : (
             <div>
               <button type="button" className="btn line" onClick={() => setAdding(true)}>
-                Add or change a way
+                Add or change a channel
               </button>
             </div>
           ))}
@@ -63,10 +64,10 @@ export function AlertChannels({ watched: { nodes } }: PageProps) {
 function Channel({ channel, onChanged }: { channel: AlertChannel; onChanged(): void }) {
   const { kind, target, isShared, problem } = channel
   const { isBusy, error, run } = useAttempt()
-  const title = kind === 'mail' ? 'Mail' : 'Webhook'
+  const title = kind === 'mail' ? 'Email' : 'Webhook'
   const test = () =>
     testAlertChannel(kind)
-      .then(() => showToast('The test message is sent'))
+      .then(() => showToast('Test message sent'))
       .finally(onChanged)
   return (
     <section className="panel vault" aria-label={title}>
@@ -75,8 +76,8 @@ function Channel({ channel, onChanged }: { channel: AlertChannel; onChanged(): v
       </h2>
       <p className="small muted">
         {isShared
-          ? 'All nodes know it, so each can report the loss of another.'
-          : 'This is a setting of this node. Enter it here again, so that all nodes know it.'}
+          ? 'All nodes share this channel, so any of them can report that another is offline.'
+          : 'This channel is configured on this node only. Enter it again here to share it with all nodes.'}
       </p>
       <Failure error={error} />
       {problem && !error && (
@@ -112,12 +113,12 @@ function NewChannel({ channels, onSaved }: { channels: AlertChannel[]; onSaved()
   return (
     <form className="form setup" onSubmit={submit(save)} onChange={forget}>
       <h2>How do you want to be alerted?</h2>
-      <Choice legend="Way" options={KINDS} value={kind} onChange={setKind} />
+      <Choice legend="Channel" options={KINDS} value={kind} onChange={setKind} />
       {kind === 'mail' ? (
         <MailFields />
       ) : (
         <Field
-          label="Address of the webhook: it gets a POST with JSON"
+          label="Webhook URL (receives a JSON POST request)"
           name="webhook"
           inputMode="url"
           placeholder="https://example.org/alerts"
@@ -129,7 +130,7 @@ function NewChannel({ channels, onSaved }: { channels: AlertChannel[]; onSaved()
         <span className="caption">
           {replaced
             ? `If the test message is accepted, this replaces ${replaced.target}.`
-            : 'It is saved only if a test message is accepted.'}
+            : 'The channel is saved only if the test message is accepted.'}
         </span>
       </div>
     </form>
@@ -139,10 +140,10 @@ function NewChannel({ channels, onSaved }: { channels: AlertChannel[]; onSaved()
 function MailFields() {
   return (
     <>
-      <Field label="Your mail address" name="mail" type="email" placeholder="mira@example.org" />
+      <Field label="Your email address" name="mail" type="email" placeholder="mira@example.org" />
       <div className="pair">
         <Field
-          label="Mail server (SMTP), or server:port"
+          label="SMTP server (host or host:port)"
           name="server"
           inputMode="url"
           placeholder="mail.example.org"
@@ -156,10 +157,15 @@ function MailFields() {
         </label>
       </div>
       <div className="pair">
-        <Field label="Name at the server" name="user" required={false} />
+        <Field label="SMTP user name" name="user" required={false} />
         <Field label="Password" name="password" type="password" required={false} />
       </div>
-      <Field label="Sender, if it isn’t your address" name="sender" type="email" required={false} />
+      <Field
+        label="Sender address (if different from yours)"
+        name="sender"
+        type="email"
+        required={false}
+      />
     </>
   )
 }

@@ -20,7 +20,7 @@ export function Alerts({ alerts }: { alerts: readonly Alert[] }) {
           <p className="grow">
             <b>{message}.</b>{' '}
             <span className="muted">
-              {isAdmin ? capitalised(completeCommands(hint, form)) : 'Tell an administrator.'}
+              {isAdmin ? capitalised(completeCommands(hint, form)) : 'Contact an administrator.'}
             </span>
           </p>
           {id === 'no-leader' && isAdmin && (

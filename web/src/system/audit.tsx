@@ -39,15 +39,15 @@ export function Audit({ watched: { cluster, nodes } }: PageProps) {
       </header>
       <div className="page">
         <p className="muted">
-          Changes of rights and members through any node, and what else was changed or refused at{' '}
-          {own ? titleOf(own) : 'this node'}.
+          Permission and membership changes on any node, plus all other changes and denied attempts
+          on {own ? titleOf(own) : 'this node'}.
         </p>
         <form className="fields" onSubmit={(event) => event.preventDefault()}>
           <label>
             <span className="caption">Person</span>
             <input
               type="search"
-              placeholder="everybody"
+              placeholder="everyone"
               autoCapitalize="none"
               value={who}
               onChange={({ target }) => setWho(target.value.trim().toLowerCase())}
@@ -59,13 +59,13 @@ export function Audit({ watched: { cluster, nodes } }: PageProps) {
               value={refusedOnly ? 'refused' : 'all'}
               onChange={({ target }) => setRefusedOnly(target.value === 'refused')}
             >
-              <option value="all">changes and refused attempts</option>
-              <option value="refused">refused attempts</option>
+              <option value="all">changes and denied attempts</option>
+              <option value="refused">denied attempts</option>
             </select>
           </label>
         </form>
         {error && <p className="warn">{error}</p>}
-        {newest !== undefined && entries.length === 0 && <p>Nothing was changed or refused.</p>}
+        {newest !== undefined && entries.length === 0 && <p>No matching entries.</p>}
         {entries.length > 0 && (
           <table className="plain audit">
             <thead>
@@ -85,7 +85,7 @@ export function Audit({ watched: { cluster, nodes } }: PageProps) {
         )}
         {entries.length > 0 && !more?.isEnd && (
           <button type="button" className="btn line" onClick={() => void showOlder()}>
-            Show older ones
+            Show older entries
           </button>
         )}
       </div>
@@ -94,8 +94,8 @@ export function Audit({ watched: { cluster, nodes } }: PageProps) {
 }
 
 const RESULTS: Record<string, string> = {
-  UNAUTHENTICATED: 'refused',
-  PERMISSION_DENIED: 'refused',
+  UNAUTHENTICATED: 'denied',
+  PERMISSION_DENIED: 'denied',
   // The client cancelled the call, for example because it had received all that it needed.
   CANCELLED: 'ended early',
 }

@@ -41,7 +41,7 @@ export function Backup({ watched, subject }: PageProps) {
         {!isNew && watched.cluster.vaults.length > 0 && (
           <a className="btn line" href="#system/backup/new">
             <Icon name="plus" small />
-            Add a vault
+            Add a backup
           </a>
         )}
       </header>
@@ -65,8 +65,8 @@ function VaultList() {
         <div className="ask-first">
           <h2>There is no backup yet.</h2>
           <p className="muted">
-            Copies on several machines don’t help against fire, theft or ransomware. A vault does:
-            an encrypted copy in an S3 store, or on a disk that you keep elsewhere.
+            Copies on several machines don’t protect against fire, theft or ransomware. A backup
+            does: it is an encrypted copy in S3 storage, or on a disk that you keep somewhere else.
           </p>
           <a className="btn main" href="#system/backup/new">
             Set up a backup
@@ -80,7 +80,7 @@ function VaultList() {
   )
 }
 
-const DOING: Record<string, string> = { backup: 'Copying', check: 'Trying a restore' }
+const DOING: Record<string, string> = { backup: 'Copying', check: 'Testing restore' }
 
 function VaultPanel({ vault, onChanged }: { vault: Vault; onChanged(): void }) {
   const { location, endpoint, writer, activity, alerts, shortcoming } = vault
@@ -97,7 +97,7 @@ function VaultPanel({ vault, onChanged }: { vault: Vault; onChanged(): void }) {
       const report = await runVaultTask(name, task).finally(onChanged)
       const [first] = report?.problems ?? []
       const problem = first
-        ? `${plural(report!.problemCount, 'file')} with a problem. The first is ${first.path}: ${first.reason}`
+        ? `Found problems with ${plural(report!.problemCount, 'file')}. The first is ${first.path}: ${first.reason}`
         : report?.findings[0]
       if (problem !== undefined) throw new ApiError('data_loss', problem)
       showToast(success)
@@ -136,8 +136,8 @@ function VaultPanel({ vault, onChanged }: { vault: Vault; onChanged(): void }) {
       <div className="buttons">
         {button('Back up now', () => start('backup', 'The backup is complete'), 'btn line')}
         {completeAtMs > 0 &&
-          button('Try a restore', () => start('check', 'The trial restore has worked'))}
-        {isBucket && button('Change the key', () => setDialog('login'))}
+          button('Test restore', () => start('check', 'The test restore succeeded'))}
+        {isBucket && button('Change access key', () => setDialog('login'))}
         {button('Remove', () => setDialog('remove'), 'btn danger')}
       </div>
       {vault.snapshots > 0 && <Snapshots vault={vault} />}
@@ -166,7 +166,7 @@ function Snapshots({ vault }: { vault: Vault }) {
       <h3>{plural(vault.snapshots, 'snapshot')}</h3>
       {error && (
         <p className="small warn">
-          They can’t be listed: {error}{' '}
+          Couldn’t list the snapshots: {error}{' '}
           <button type="button" className="link" onClick={read}>
             Try again
           </button>
@@ -181,7 +181,7 @@ function Snapshots({ vault }: { vault: Vault }) {
                 <b>{formatTime(snapshot.timeMs)}</b>
               </th>
               <td className={snapshot.missing > 0 ? 'warn' : ''}>
-                {snapshot.missing > 0 ? `Lacks ${plural(snapshot.missing, 'item')}` : 'Complete'}
+                {snapshot.missing > 0 ? `Missing ${plural(snapshot.missing, 'item')}` : 'Complete'}
                 {!snapshot.paths.includes('/') && `, only ${snapshot.paths.join(', ')}`}
                 {snapshot.excludedPaths.length > 0 &&
                   `, except for ${snapshot.excludedPaths.join(', ')}`}
@@ -200,8 +200,9 @@ function Snapshots({ vault }: { vault: Vault }) {
             {' · '}
           </>
         )}
-        On any machine{needsClone(form) && ', in a clone of dps-node'}, the 24 words and access to
-        the store bring the files back: <Command words={restoreWords(vault)} isElsewhere />
+        To restore your files, you need the 24 words and access to the storage. Run this on any
+        machine{needsClone(form) && ', in a clone of dps-node'}:{' '}
+        <Command words={restoreWords(vault)} isElsewhere />
       </p>
     </>
   )
@@ -217,7 +218,7 @@ function NewLogin({ name, onDone }: { name: string; onDone(): void }) {
   const save = submit((text) => setVault(name, { login: loginIn(text) }).then(onDone))
   return (
     <form className="form setup" onSubmit={save}>
-      <h2>Another key for the store of {name}</h2>
+      <h2>Change the access key for {name}</h2>
       <LoginFields />
       <Failure error={error} />
       <div className="flex">
@@ -231,15 +232,15 @@ function Removal({ name, onDone }: { name: string; onDone(): void }) {
   const { error, run } = useAttempt()
   return (
     <div className="ask-first">
-      <h2>Stop copying to {name}?</h2>
-      <p>Its snapshots stay where they are, and its 24 words still restore them.</p>
+      <h2>Stop backing up to {name}?</h2>
+      <p>Existing snapshots are not deleted, and you can still restore them with the 24 words.</p>
       <Failure error={error} />
       <button
         type="button"
         className="btn line danger"
         onClick={() => run(() => removeVault(name).then(onDone))}
       >
-        Remove the vault
+        Stop backing up
       </button>
     </div>
   )

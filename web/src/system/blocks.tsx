@@ -43,7 +43,7 @@ export function Blocks() {
             className="btn hide-phone"
             onClick={() => seal().then(read, report)}
           >
-            Seal now
+            Save current state
           </button>
         </ForWriters>
         <ForAdmins>
@@ -61,16 +61,16 @@ export function Blocks() {
       <div className="page">
         {check !== undefined && check !== 'running' && <Result check={check} />}
         <p className="muted">
-          Each block has the state of the whole drive at one moment, signed by the nodes. Nobody can
-          change an old one unnoticed.{' '}
+          Each block records the state of the whole drive at one point in time. The nodes sign it,
+          so any tampering can be detected.{' '}
           <a className="link" href={historyOf('/')}>
-            See the files as they were
+            Browse earlier versions of your files
           </a>
         </p>
         {retention && <p className="muted">{keptFor(retention)}</p>}
         {error && <p className="warn">{error}</p>}
         {blocks?.length === 0 && (
-          <p>There is no block yet. The first one is made within an hour.</p>
+          <p>There are no blocks yet. The first one will be created within an hour.</p>
         )}
         {blocks !== undefined && blocks.length > 0 && (
           <table className="plain">
@@ -109,9 +109,7 @@ function Result({ check: { blocks, damaged } }: { check: HistoryCheck }) {
         <Icon name="check" small />
         <p>
           <b>
-            {blocks === 1
-              ? 'The block is as it was signed.'
-              : `All ${plural(blocks, 'block')} are as they were signed.`}
+            {blocks === 1 ? 'The block is intact.' : `All ${plural(blocks, 'block')} are intact.`}
           </b>
         </p>
       </div>
@@ -121,7 +119,7 @@ function Result({ check: { blocks, damaged } }: { check: HistoryCheck }) {
     <div className="note warn" role="alert">
       <Icon name="alert" small />
       <div>
-        <b>{plural(damaged.length, 'fault')} found.</b>
+        <b>{plural(damaged.length, 'problem')} found.</b>
         {damaged.slice(0, 10).map(({ height, what }) => (
           <p key={`${height} ${what}`}>
             Block {height}: {what}
@@ -135,10 +133,10 @@ function Result({ check: { blocks, damaged } }: { check: HistoryCheck }) {
 const DAY_MS = 86_400_000
 const PERIODS = [
   ['allMs', 'all states'],
-  ['hourlyMs', 'one each hour'],
-  ['dailyMs', 'one each day'],
-  ['weeklyMs', 'one each week'],
-  ['monthlyMs', 'one each month'],
+  ['hourlyMs', 'one per hour'],
+  ['dailyMs', 'one per day'],
+  ['weeklyMs', 'one per week'],
+  ['monthlyMs', 'one per month'],
 ] as const
 
 /**
@@ -151,6 +149,7 @@ function keptFor(retention: Retention): string {
     return days > 0 ? `${what} for ${plural(days, 'day')}` : []
   })
   const lockDays = Math.round(retention.lockMs / DAY_MS)
-  const lock = lockDays > 0 ? ` Nobody can delete them for ${plural(lockDays, 'day')}.` : ''
-  return kept.length === 0 ? '' : `Kept: ${kept.join(', ')}.${lock}`
+  const lock =
+    lockDays > 0 ? ` They are protected from deletion for ${plural(lockDays, 'day')}.` : ''
+  return kept.length === 0 ? '' : `Retention: ${kept.join(', ')}.${lock}`
 }

@@ -64,7 +64,7 @@ export function Charts({ children }: { children: ReactNode }) {
         />
         <Chart
           {...shared}
-          title="Time that a write takes"
+          title="Write latency"
           lines={['slowest node', 'average']}
           values={({ writeMsMax, writeMs }) => [writeMsMax, writeMs]}
           format={(value) => `${value < 10 ? value.toFixed(1) : Math.round(value)} ms`}

@@ -14,10 +14,10 @@ const TITLES: Record<string, string> = {
   disks: 'A second disk',
   machine: 'A second machine',
   backup: 'A backup',
-  alerts: 'A way to be alerted',
+  alerts: 'Alerts',
 }
 
-const STATES: Record<string, string> = { missing: 'missing', weak: 'not enough', done: 'done' }
+const STATES: Record<string, string> = { missing: 'missing', weak: 'needs attention', done: 'done' }
 
 /**
  * Lists the recommended safeguards with their status, and a button to set up or review each one.

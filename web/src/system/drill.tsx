@@ -46,10 +46,10 @@ export function DrillButton({ node, outcome, isOwn }: DrillButtonProps) {
       .finally(() => setStarting(false))
   }
   const note = isOwn
-    ? 'Open this page on another node to try it.'
+    ? 'To run a drill on this node, open this page from another node.'
     : isSafe
-      ? 'It loses its connections, and comes back by itself.'
-      : 'Possible when another node may fail meanwhile.'
+      ? 'The node disconnects, then reconnects automatically.'
+      : 'Available only if the drive could tolerate another failure during the drill.'
   return (
     <p className="drill">
       <button
@@ -59,7 +59,7 @@ export function DrillButton({ node, outcome, isOwn }: DrillButtonProps) {
         onClick={run}
       >
         <Icon name="power" small />
-        Try it with {titleOf(node)} for 2 min
+        Take {titleOf(node)} offline for 2 min
       </button>
       <span className="caption">{note}</span>
     </p>
@@ -79,16 +79,16 @@ export function DrillNote({ node }: { node: NodeState }) {
       <p>
         {isOver ? (
           <>
-            <b>{name} is back. The drill is over.</b> It gets the changes that it missed.
+            <b>{name} is back. The drill is over.</b> It will catch up on the changes it missed.
           </>
         ) : (
           <>
             <b>
-              {name} acts as if it had failed, until {formatTimeInSentence(running.untilMs)}.
+              {name} is simulating a failure until {formatTimeInSentence(running.untilMs)}.
             </b>{' '}
             {isAway
-              ? 'The other nodes have noticed it, and go on without it.'
-              : 'The other nodes notice it within seconds.'}
+              ? 'The other nodes have detected the failure and are continuing without it.'
+              : 'The other nodes will detect it within seconds.'}
           </>
         )}
       </p>

@@ -11,7 +11,7 @@ const STATES = {
   '': 'Unknown',
   lost: 'Lost',
   unavailable: 'Unavailable',
-  'at-risk': 'No copy to spare',
+  'at-risk': 'No redundancy',
 }
 
 /**
@@ -44,7 +44,7 @@ export function Endangered({ situation }: { situation: string }) {
         <p className="muted small">
           And {plural(more, 'more file')}.{' '}
           <ForAdmins>
-            List all of them: <Command words="repair ls" />
+            To list them all, run: <Command words="repair ls" />
           </ForAdmins>
         </p>
       )}
@@ -54,7 +54,7 @@ export function Endangered({ situation }: { situation: string }) {
 
 function stateOf({ state, awayNames, vault }: EndangeredFile): string {
   if (vault)
-    return `${STATES[state]}: ${state === 'lost' ? 'was in' : 'waits for'} the vault ${vault}`
+    return `${STATES[state]}: ${state === 'lost' ? 'was stored in' : 'waiting for'} the vault ${vault}`
   if (state === 'lost' || awayNames.length === 0) return STATES[state]
-  return `${STATES[state]}: waits for ${awayNames.join(', ')}`
+  return `${STATES[state]}: waiting for ${awayNames.join(', ')}`
 }

@@ -42,8 +42,8 @@ function Copies({ watched: { cluster, nodes } }: { watched: Watched }) {
       {leftBytes === 0 && fetching.length === 0 ? (
         <p className="muted">
           {underReplicated === 0
-            ? 'All files have all their copies.'
-            : `${plural(underReplicated, 'group of files has', 'groups of files have')} too few copies, and no other node has room for more.`}
+            ? 'All files are fully replicated.'
+            : `${plural(underReplicated, 'group of files has', 'groups of files have')} too few copies, and no other node has enough free space for more.`}
         </p>
       ) : (
         <p>
@@ -57,8 +57,8 @@ function Copies({ watched: { cluster, nodes } }: { watched: Watched }) {
           <thead>
             <tr>
               <th>Node</th>
-              <th>Gets copies from</th>
-              <th className="num">Left</th>
+              <th>Copying from</th>
+              <th className="num">Remaining</th>
             </tr>
           </thead>
           <tbody>
@@ -106,13 +106,13 @@ function Check({ watched: { cluster, nodes } }: { watched: Watched }) {
   const isRunning = running !== undefined && !running.isFinished
   return (
     <section>
-      <h2>Regular check of {own ? titleOf(own) : 'this node'}</h2>
+      <h2>Integrity check of {own ? titleOf(own) : 'this node'}</h2>
       <p className="muted">
-        Every byte is read again from time to time, and replaced if it was damaged.{' '}
+        All stored data is checked periodically, and damaged data is replaced.{' '}
         {lastEndedMs === undefined
-          ? 'The first check is not complete yet.'
+          ? 'The first check hasn’t finished yet.'
           : `Everything was last checked ${formatTimeInSentence(lastEndedMs)}.`}
-        {damaged > 0 && ` ${plural(damaged, 'damaged part')} found.`}
+        {damaged > 0 && ` ${plural(damaged, 'damaged chunk')} found.`}
       </p>
       <div className="check">
         <Bar
@@ -131,7 +131,7 @@ function Check({ watched: { cluster, nodes } }: { watched: Watched }) {
             onClick={() => pauseScrub(state === 'on').then(read, report)}
           >
             <Icon name={state === 'on' ? 'pause' : 'play'} small />
-            {state === 'on' ? 'Pause' : 'Continue'}
+            {state === 'on' ? 'Pause' : 'Resume'}
           </button>
         )}
         {isAdmin && (
@@ -143,8 +143,8 @@ function Check({ watched: { cluster, nodes } }: { watched: Watched }) {
       {running?.isFinished && (
         <p className={running.damaged > running.repaired ? 'warn' : 'muted'} role="status">
           {running.damaged === 0
-            ? 'Everything on this node is as it was stored.'
-            : `${plural(running.damaged, 'damaged part')}, ${running.repaired} repaired.`}
+            ? 'No damage was found on this node.'
+            : `${plural(running.damaged, 'damaged chunk')} found, ${running.repaired} repaired.`}
         </p>
       )}
     </section>
@@ -164,10 +164,10 @@ function Agreement({ watched: { cluster, nodes } }: { watched: Watched }) {
   const voters = members.filter(({ role }) => role === 'voter').length
   return (
     <section>
-      <h2>Agreement</h2>
+      <h2>Consensus</h2>
       <p className="muted">
-        {majorityOf(voters)} of {plural(voters, 'vote')} must confirm each change. Term {term},{' '}
-        {plural(commitIndex, 'entry', 'entries')} confirmed.
+        {majorityOf(voters)} of {plural(voters, 'voter')} must confirm each change. Term {term},{' '}
+        {plural(commitIndex, 'entry', 'entries')} committed.
       </p>
       <table className="plain">
         <thead>
@@ -187,11 +187,11 @@ function Agreement({ watched: { cluster, nodes } }: { watched: Watched }) {
                   <b>{node ? titleOf(node) : peerId.slice(-6)}</b>
                 </th>
                 <td>
-                  {peerId === cluster.leader ? 'leads' : role === 'voter' ? 'votes' : 'follows'}
+                  {peerId === cluster.leader ? 'leader' : role === 'voter' ? 'voter' : 'non-voter'}
                 </td>
                 <td className="num">
                   {lag === undefined
-                    ? 'does not answer'
+                    ? 'not responding'
                     : lag <= 0
                       ? 'up to date'
                       : plural(lag, 'entry', 'entries')}

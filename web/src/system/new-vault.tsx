@@ -51,8 +51,8 @@ export function NewVault({ watched, onAdded }: { watched: Watched; onAdded(): vo
 }
 
 const PLACES = [
-  ['s3', 'In an S3 store'],
-  ['folder', 'In a folder of the server'],
+  ['s3', 'In S3 storage'],
+  ['folder', 'In a folder on the server'],
 ] as const
 
 interface StoreFormProps {
@@ -85,14 +85,15 @@ function StoreForm({ watched: { cluster, nodes }, words: shown, onTested }: Stor
   }
   return (
     <form ref={form} className="form setup" onSubmit={submit(test)} onChange={forget}>
-      <Step number={1} title="Where should the backup be?">
-        It is a vault: an encrypted copy of all files. The place sees no names and no contents.
+      <Step number={1} title="Where do you want to store the backup?">
+        The backup is an encrypted copy of all your files. The storage provider can’t see file names
+        or contents.
       </Step>
-      <Choice legend="Place" options={PLACES} value={place} onChange={setPlace} />
+      <Choice legend="Location" options={PLACES} value={place} onChange={setPlace} />
       {place === 's3' ? (
         <>
           <Field
-            label="Address of the store (empty for AWS)"
+            label="Endpoint URL (leave empty for AWS)"
             name="endpoint"
             inputMode="url"
             placeholder="https://s3.example.com"
@@ -104,7 +105,7 @@ function StoreForm({ watched: { cluster, nodes }, words: shown, onTested }: Stor
             <summary>Region and certificate</summary>
             <Field label="Region" name="region" placeholder="us-east-1" required={false} />
             <label>
-              Certificate authority in PEM, if it is not a public one
+              CA certificate in PEM format (only for a private CA)
               <textarea name="ca" rows={3} spellCheck={false} />
             </label>
           </details>
@@ -112,14 +113,14 @@ function StoreForm({ watched: { cluster, nodes }, words: shown, onTested }: Stor
       ) : (
         <Field
           key="folder"
-          label={`Folder on ${own ? titleOf(own) : 'the server'}: a new or empty one, on another disk`}
+          label={`Folder on ${own ? titleOf(own) : 'the server'} (new or empty, on a separate disk)`}
           name="folder"
           placeholder="/mnt/usb/backup"
         />
       )}
       <Field
         key={stem}
-        label="Name of the vault"
+        label="Backup name"
         name="name"
         defaultValue={names.find((name) => !cluster.vaults.some((each) => each.name === name))}
       />
@@ -135,8 +136,8 @@ function StoreForm({ watched: { cluster, nodes }, words: shown, onTested }: Stor
         )}
       </Failure>
       <div className="flex">
-        <Submit isBusy={isBusy}>{isBusy ? 'Testing the store' : 'Test the store'}</Submit>
-        <span className="caption">It writes a trial object, reads it and deletes it.</span>
+        <Submit isBusy={isBusy}>{isBusy ? 'Testing storage' : 'Test storage'}</Submit>
+        <span className="caption">This writes, reads and deletes a test object.</span>
       </div>
     </form>
   )
@@ -161,8 +162,8 @@ function bucketIn(text: FieldText): VaultOptions {
   const bucket = text('bucket').replace(/^s3:\/\/|^\/+/, '')
   if (!/^[\w.-]+(\/|$)/.test(bucket))
     throw wrong(
-      `“${bucket}” can’t be a bucket`,
-      'its name has only letters, digits, dots and hyphens',
+      `“${bucket}” is not a valid bucket name`,
+      'use only letters, digits, dots and hyphens',
     )
   // Default to HTTPS, because providers often show their endpoint without a scheme.
   const endpoint = text('endpoint').replace(/^(?!\w+:\/\/|$)/, 'https://')
@@ -173,7 +174,7 @@ function bucketIn(text: FieldText): VaultOptions {
 function folderIn(text: FieldText): VaultOptions {
   const location = text('folder')
   if (/^([/\\]|[a-z]:[/\\])/i.test(location)) return { location }
-  throw wrong(`“${location}” is not the whole path of a folder`, 'write it like /mnt/usb/backup')
+  throw wrong(`“${location}” is not a full folder path`, 'enter a path such as /mnt/usb/backup')
 }
 
 function wrong(message: string, hint: string): ApiError {
@@ -189,14 +190,15 @@ function Words(props: Tested & { onBack(): void; onKept(): void }) {
         <div className="note warn" role="alert">
           <Icon name="alert" small />
           <p>
-            <b>This folder is on a disk of the node itself.</b> If that disk fails, the files and
-            their backup are both gone. Go back to choose another place.
+            <b>This folder is on the same disk as the drive.</b> If that disk fails, you lose both
+            your files and their backup. Go back to choose another location.
           </p>
         </div>
       )}
-      <Step number={2} title="Write these 24 words down">
-        The store works. <b>Without the words, nobody can restore the files,</b> and they are never
-        shown again. Keep them on paper in another building, with the place and its login.
+      <Step number={2} title="Write down these 24 words">
+        The storage test passed. <b>Without these words, nobody can restore your files,</b> and they
+        won’t be shown again. Keep them on paper in another building, along with the backup’s
+        location and credentials.
       </Step>
       <ol className="words" aria-label="The 24 words" translate="no">
         {words.map((word, at) => (
@@ -205,13 +207,12 @@ function Words(props: Tested & { onBack(): void; onKept(): void }) {
         ))}
       </ol>
       <p className="small muted">
-        The place:{' '}
-        <span className="mono">{endpoint ? `${location} at ${endpoint}` : location}</span>. Nothing
-        is set up yet. If you leave now, the next attempt has other words.
+        Location: <span className="mono">{endpoint ? `${location} at ${endpoint}` : location}</span>
+        . Nothing is set up yet. If you leave now, you will get different words next time.
       </p>
       <div className="flex">
         <button type="button" className="btn main" onClick={onKept}>
-          They are on paper
+          I’ve written them down
         </button>
         <button type="button" className="btn" onClick={onBack}>
           Back
@@ -227,14 +228,17 @@ function WordCheck(props: Tested & { onBack(): void; onAdded(): void }) {
   const add = async (text: FieldText) => {
     const at = asked.find((at) => text(`word-${at}`).toLowerCase() !== words[at])
     if (at !== undefined)
-      throw wrong(`that is not word ${at + 1}`, 'show the words again, and compare your paper')
+      throw wrong(
+        `word ${at + 1} is incorrect`,
+        'show the words again and check them against what you wrote down',
+      )
     await addVault(request)
     onAdded()
   }
   return (
     <form className="form setup" onSubmit={submit(add)}>
-      <Step number={3} title="Read three of them from your paper">
-        Then the first backup begins. It goes on if you close this page.
+      <Step number={3} title="Confirm three of the words">
+        The first backup starts next, and continues even if you close this page.
       </Step>
       <div className="pair">
         {asked.map((at) => (
@@ -244,7 +248,7 @@ function WordCheck(props: Tested & { onBack(): void; onAdded(): void }) {
       <Failure error={error}>
         {error &&
           error.code !== 'invalid_argument' &&
-          'Keep your paper: the vault may have been added. Trying again here uses the same words.'}
+          'Keep the words you wrote down, because the backup may already have been set up. Trying again here uses the same words.'}
       </Failure>
       <div className="flex">
         <Submit isBusy={isBusy}>Start the backup</Submit>

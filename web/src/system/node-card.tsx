@@ -14,7 +14,7 @@ const ICONS = { 'full-time': 'node', 'part-time': 'laptop', witness: 'vote' }
 export function absenceOf({ state, stateSinceMs }: NodeState): string | undefined {
   if (state === 'joining') return 'joining'
   if (state !== 'offline' && state !== 'suspect') return undefined
-  return `away since ${formatTimeInSentence(stateSinceMs)}`
+  return `offline since ${formatTimeInSentence(stateSinceMs)}`
 }
 
 /** Renders a card with a node's name, status and disk usage, which links to the node's page. */
@@ -30,7 +30,7 @@ export function NodeCard({ node, isLeader }: { node: NodeState; isLeader: boolea
         <NodeTags node={node} isLeader={isLeader} />
         <span className="grow" />
         <span className={absence && kind !== 'part-time' ? 'caption warn' : 'caption'}>
-          {absence ?? (kind === 'witness' ? 'votes, stores nothing' : space)}
+          {absence ?? (kind === 'witness' ? 'votes only, stores no files' : space)}
         </span>
       </header>
       {kind !== 'witness' &&
@@ -51,7 +51,7 @@ export function NodeTags({ node, isLeader }: { node: NodeState; isLeader: boolea
     <>
       {isLeader && <span className="tag">leader</span>}
       {kind !== 'full-time' && <span className="tag">{kind === 'part-time' ? 'spare' : kind}</span>}
-      {state === 'draining' && <span className="tag accent">moving out</span>}
+      {state === 'draining' && <span className="tag accent">draining</span>}
       {state === 'leaving' && <span className="tag warn">leaving</span>}
     </>
   )

@@ -24,7 +24,7 @@ export function NodePage({ node, watched }: { node: NodeState; watched: Watched 
   return (
     <>
       <header className="top">
-        <nav className="crumbs" aria-label="Place">
+        <nav className="crumbs" aria-label="Breadcrumb">
           <a className="hide-phone" href="#system/nodes">
             Nodes
           </a>
@@ -57,7 +57,7 @@ function factsOf(node: NodeState, ownId: string): string[] {
   const isAway = absenceOf(node)
   const facts = [
     isAway && capitalised(isAway),
-    !isAway && latency !== undefined && `Answers in ${latency < 1 ? 'less than 1' : latency} ms`,
+    !isAway && latency !== undefined && `Responds in ${latency < 1 ? 'less than 1' : latency} ms`,
     !isAway && startedMs > 0 && `up for ${formatDuration(Date.now() - startedMs)}`,
     version && `version ${version}`,
     zone && `in ${zone}`,
@@ -74,11 +74,12 @@ function Draining({ node }: { node: NodeState }) {
       <p>
         {node.placedBytes > 0 ? (
           <>
-            <b>Its files move to other nodes.</b> {formatBytes(node.placedBytes)} left.
+            <b>Its files are being moved to other nodes.</b> {formatBytes(node.placedBytes)} left.
           </>
         ) : (
           <>
-            <b>{titleOf(node)} is drained.</b> “Remove” first shows what else depends on it.
+            <b>{titleOf(node)} is drained.</b> Choose “Remove” to review what still depends on it
+            before you confirm.
           </>
         )}
       </p>
@@ -89,17 +90,16 @@ function Draining({ node }: { node: NodeState }) {
 function Actions({ node, isOwn }: { node: NodeState; isOwn: boolean }) {
   const [isRemoving, setRemoving] = useState(false)
   const name = titleOf(node)
-  const drain = () =>
-    drainNode(node.peerId).then(() => showToast(`${name} is being emptied`), report)
+  const drain = () => drainNode(node.peerId).then(() => showToast(`Draining ${name}`), report)
   const undrain = () =>
-    undrainNode(node.peerId).then(() => showToast(`${name} gets files again`), report)
+    undrainNode(node.peerId).then(() => showToast(`${name} is accepting files again`), report)
   const isDraining = node.state === 'draining'
   const hasFiles = node.placedBytes > 0 && absenceOf(node) === undefined
   return (
     <>
       {node.kind !== 'witness' && (
         <button type="button" className="btn line" onClick={isDraining ? undrain : drain}>
-          {isDraining ? 'Use it again' : 'Drain'}
+          {isDraining ? 'Return to service' : 'Drain'}
         </button>
       )}
       <button type="button" className="btn line danger" onClick={() => setRemoving(true)}>
@@ -137,7 +137,7 @@ function Removal({ node, isOwn, hasFiles, onDrain, onClose }: RemovalProps) {
       <div className="ask-first">
         <h2>You are connected to {name}</h2>
         <p className="muted">
-          To take it out of the cluster, run this on it:{' '}
+          To remove it from the cluster, run this on that machine:{' '}
           <Command words="cluster leave" isElsewhere />
         </p>
       </div>
@@ -146,10 +146,10 @@ function Removal({ node, isOwn, hasFiles, onDrain, onClose }: RemovalProps) {
   if (hasFiles) {
     return (
       <div className="ask-first">
-        <h2>Empty {name} first</h2>
+        <h2>Drain {name} first</h2>
         <p className="muted">
-          {formatBytes(node.placedBytes)} of files are on it. They move to the other nodes, and stay
-          readable all the time. Then choose “Remove” again.
+          It stores {formatBytes(node.placedBytes)} of files. Draining moves them to the other
+          nodes, and they stay readable throughout. Then choose “Remove” again.
         </p>
         <button
           type="button"
@@ -176,34 +176,30 @@ function RemovalQuestion({ node, onClose }: Pick<RemovalProps, 'node' | 'onClose
   const remove = () => {
     onClose()
     location.hash = '#system/nodes'
-    removeNode(node.peerId, onlyCopies > 0).then(() => showToast(`${name} is removed`), report)
+    removeNode(node.peerId, onlyCopies > 0).then(() => showToast(`${name} was removed`), report)
   }
   const harmless =
     node.placedBytes > 0
-      ? 'Its copies are made again from those on other nodes.'
-      : 'No file is on it. It can join again with an invitation.'
+      ? 'Its copies will be rebuilt from the other nodes.'
+      : 'It stores no files. It can rejoin later with an invitation.'
   const more = onlyCopies > NAMED_MAX ? ', …' : ''
-  const harm = `${plural(onlyCopies, 'file')} can’t be read without it: ${names.slice(0, NAMED_MAX).join(', ')}${more}`
+  const harm = `${plural(onlyCopies, 'file')} will become unreadable: ${names.slice(0, NAMED_MAX).join(', ')}${more}`
   return (
     <div className="ask-first">
       <h2>Remove {name}?</h2>
       <p className="muted">
-        {value === undefined
-          ? (error ?? 'Looking at its files…')
-          : onlyCopies > 0
-            ? harm
-            : harmless}
+        {value === undefined ? (error ?? 'Checking its files…') : onlyCopies > 0 ? harm : harmless}
       </p>
       {folderVaults.map((vault) => (
         <p key={vault} className="warn">
-          The vault {vault} is a folder of {name}, and no other node can reach its backups or cold
-          files. Don’t erase that folder. Bring it to another node, and run there:{' '}
+          The vault {vault} is a folder on {name}, and no other node can reach its backups or cold
+          files. Don’t erase that folder. Move it to another node, then run this there:{' '}
           <Command words={`vault set ${vault} --location FOLDER`} isElsewhere />
         </p>
       ))}
       {revoked.length > 0 && (
         <p className="muted">
-          These stop working:{' '}
+          The following will be revoked:{' '}
           {revoked
             .slice(0, NAMED_MAX)
             .map(({ kind, id, description }) => `${kind} ${id} (${description})`)
@@ -212,7 +208,7 @@ function RemovalQuestion({ node, onClose }: Pick<RemovalProps, 'node' | 'onClose
         </p>
       )}
       <p className="small muted">
-        Was it lost or stolen? Then lock it out instead:{' '}
+        If the machine was lost or stolen, lock it out instead:{' '}
         <Command words={`node remove --lost ${node.peerId}`} />
       </p>
       <button
@@ -228,11 +224,11 @@ function RemovalQuestion({ node, onClose }: Pick<RemovalProps, 'node' | 'onClose
 }
 
 const DISK_STATES: Record<string, string> = {
-  ok: 'works',
+  ok: 'healthy',
   full: 'full',
   failing: 'damaged or failing',
-  missing: 'not there',
-  retiring: 'is being emptied',
+  missing: 'missing',
+  retiring: 'draining',
 }
 
 function Disks({ node }: { node: NodeState }) {
@@ -273,7 +269,9 @@ function Disks({ node }: { node: NodeState }) {
           })}
         </tbody>
       </table>
-      {node.disks.length === 0 && <p className="muted small">It has not reported its disks yet.</p>}
+      {node.disks.length === 0 && (
+        <p className="muted small">This node hasn’t reported its disks yet.</p>
+      )}
     </section>
   )
 }
@@ -282,6 +280,6 @@ const HOURS_OF_YEAR = 8766
 
 /** Returns a disk's temperature and power-on time as text, omitting any that is unknown. */
 function driveFacts({ celsius, hoursOn }: DiskState): string[] {
-  const age = `${(hoursOn / HOURS_OF_YEAR).toFixed(1)} years on`
+  const age = `powered on for ${(hoursOn / HOURS_OF_YEAR).toFixed(1)} years`
   return [...(celsius > 0 ? [`${celsius} °C`] : []), ...(hoursOn > 0 ? [age] : [])]
 }

@@ -6,9 +6,9 @@ import { report } from '../state/actions'
 import { showToast } from '../state/toasts'
 
 const KINDS = [
-  ['full-time', 'always on, stores files'],
-  ['part-time', 'a spare: may be off, gets a copy of everything'],
-  ['witness', 'votes, stores nothing'],
+  ['full-time', 'Full-time: always on, stores files'],
+  ['part-time', 'Spare: can be off, keeps a copy of everything'],
+  ['witness', 'Witness: votes only, stores no files'],
 ] as const
 
 /** Renders the form for changing a node's name, zone and kind. */
@@ -21,7 +21,7 @@ export function NodeSettingsForm({ node }: { node: NodeState }) {
   }
   return (
     <section>
-      <h2>What it is for</h2>
+      <h2>Node settings</h2>
       <form className="fields" onSubmit={save}>
         <label>
           <span className="caption">Name</span>
@@ -32,7 +32,9 @@ export function NodeSettingsForm({ node }: { node: NodeState }) {
           />
         </label>
         <label>
-          <span className="caption">Zone: what fails together, like a house or a rack</span>
+          <span className="caption">
+            Zone (nodes that can fail together, such as a house or rack)
+          </span>
           <input
             defaultValue={zone}
             maxLength={63}
@@ -40,7 +42,7 @@ export function NodeSettingsForm({ node }: { node: NodeState }) {
           />
         </label>
         <label>
-          <span className="caption">Task</span>
+          <span className="caption">Role</span>
           <select
             defaultValue={kind}
             onChange={({ target }) =>

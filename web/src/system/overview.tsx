@@ -83,7 +83,7 @@ export function Overview({ watched }: PageProps) {
 }
 
 function Sentence({ files, spares }: Pick<ClusterState, 'files' | 'spares'>) {
-  if (!files) return <h1 className="sentence">Reading the state of the files.</h1>
+  if (!files) return <h1 className="sentence">Checking the status of your files…</h1>
   const [main, more] = sentenceParts(files.summary)
   const rest = [more, ...spares.map(({ message }) => `${message}.`)].filter(Boolean).join(' ')
   return (
@@ -144,7 +144,7 @@ function Figures({ watched }: { watched: Watched }) {
   return (
     <section className="figures">
       <div>
-        <p className="caption">Room for files</p>
+        <p className="caption">Space for files</p>
         <p className="figure">
           {formatBytes(files?.usableBytes ?? 0)} free{overflowNote(cluster.vaults)}
         </p>
@@ -166,9 +166,9 @@ function Figures({ watched }: { watched: Watched }) {
         <p className="small muted">
           {away === 0
             ? nodes.length === 1
-              ? 'The node answers.'
-              : 'All nodes answer.'
-            : `${away} of ${plural(nodes.length, 'node')} away.`}
+              ? 'The node is online.'
+              : 'All nodes are online.'
+            : `${away} of ${plural(nodes.length, 'node')} offline.`}
           {between > 0 && ` ${formatBytes(between)}/s between them.`}
         </p>
       </div>

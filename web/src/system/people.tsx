@@ -27,9 +27,9 @@ import { SizeLimit } from '../ui/size-limit'
 import { type FolderLine, foldersOf, linesOf, PersonFolders } from './person-folders'
 
 const ROLE_NAMES: Record<Role, string> = {
-  reader: 'reads files',
-  writer: 'reads and changes files',
-  admin: 'also manages people and nodes',
+  reader: 'Can view files',
+  writer: 'Can view and edit files',
+  admin: 'Administrator',
 }
 
 /** Folder permissions for an admin, who always has access to the whole drive. */
@@ -73,7 +73,7 @@ export function People() {
       </header>
       <div className="page">
         <p className="muted">
-          Everybody here logs in with a name and a password, and sees only the chosen folders.
+          Each person logs in with a name and password, and sees only the folders you choose.
         </p>
         {error && <p className="warn">{error}</p>}
         {users !== undefined && users.length > 0 && (
@@ -126,12 +126,17 @@ function Space({ user, quotas, onChanged }: SpaceProps) {
   if (user.role === 'admin') return null
   const [folder = '/', ...others] = writablePaths(user)
   if (folder === '/' || others.length > 0)
-    return <span className="muted">A limit needs one writable folder</span>
+    return <span className="muted">Limits require exactly one writable folder</span>
   const quota = quotas.find(({ path }) => path === folder)
   const moreBytes = quota ? quota.pastBytes + quota.historyBytes + quota.uploadBytes : 0
   return (
     <>
-      <SizeLimit label={`Limit of ${name}`} path={folder} quota={quota} onChanged={onChanged} />
+      <SizeLimit
+        label={`Storage limit for ${name}`}
+        path={folder}
+        quota={quota}
+        onChanged={onChanged}
+      />
       {quota && (
         <span className="caption">
           {formatBytes(quota.usedBytes)} used
@@ -157,7 +162,7 @@ function Row({ user, children, onChange, onRemoved }: RowProps) {
   const remove = () =>
     removeUser(name).then(() => {
       setRemoving(false)
-      showToast(`${name} can’t log in any more`)
+      showToast(`${name} can no longer log in`)
       onRemoved()
     }, report)
   return (
@@ -212,7 +217,8 @@ function Row({ user, children, onChange, onRemoved }: RowProps) {
           <div className="ask-first">
             <h2>Remove {name}?</h2>
             <p className="muted">
-              The files stay. {name} is logged out at once, and the links and tokens of {name} end.
+              No files are deleted. {name} will be logged out immediately, and their links and
+              tokens will be revoked.
             </p>
             <button type="button" className="btn line danger" onClick={remove}>
               Remove {name}
@@ -323,14 +329,14 @@ function OldTokens({ name }: { name: string }) {
   if (tokens.length === 0) return null
   const end = () =>
     endTokensOf(name).then(() => {
-      showToast(`The tokens and links of ${name} have ended`)
+      showToast(`Revoked ${name}’s tokens and links`)
       read()
     }, report)
   return (
     <p className="small">
-      The tokens and links of {name} still work ({tokens.length}).{' '}
+      {name}’s tokens and links are still valid ({tokens.length}).{' '}
       <button type="button" className="link" onClick={end}>
-        End them
+        Revoke them
       </button>
     </p>
   )
@@ -340,7 +346,7 @@ function NewPassword({ name, password, address: first }: Chosen) {
   const [address, setAddress] = useState(first)
   const { origin } = address
   return (
-    <ForOthers address={address} code={{ text: origin, caption: 'The address, for a phone' }}>
+    <ForOthers address={address} code={{ text: origin, caption: 'Scan to open on a phone' }}>
       <div className="link-box">
         <h2>Send this to {name}</h2>
         <CopiedText
@@ -357,7 +363,7 @@ function NewPassword({ name, password, address: first }: Chosen) {
             <b>{password}</b>
           </dd>
         </dl>
-        <p className="muted small">The password is shown only now.</p>
+        <p className="muted small">This password won’t be shown again.</p>
         <OldTokens name={name} />
         <AddressNote address={address} onChange={setAddress} />
       </div>

@@ -127,8 +127,8 @@ function Line({ line, number, isReader, isNew, onChange, onRemove }: LineProps) 
         disabled={isReader}
         onChange={({ target }) => onChange({ ...line, isReadOnly: target.value === 'read' }, true)}
       >
-        <option value="write">can change</option>
-        <option value="read">can only read</option>
+        <option value="write">Can edit</option>
+        <option value="read">Read-only</option>
       </select>
       <button
         type="button"
@@ -149,10 +149,12 @@ function Existence({ path }: { path: string }) {
   if (siblings === undefined || path === '/') return null
   const similar = siblings.find((each) => each.toLowerCase() === path.toLowerCase())
   if (siblings.includes(path))
-    return <p className="caption">This folder exists, and its files are included.</p>
+    return (
+      <p className="caption">This folder already exists. They will have access to its files.</p>
+    )
   if (similar !== undefined)
     return <p className="caption warn">This would be a new folder. Did you mean {similar}?</p>
-  return <p className="caption">If this folder doesn’t exist, it is created.</p>
+  return <p className="caption">If this folder doesn’t exist, it will be created.</p>
 }
 
 /** Suggests the existing siblings of the path being typed, as autocomplete options. */

@@ -31,8 +31,8 @@ export function Policies({ watched }: PageProps) {
       </header>
       <div className="page">
         <p className="muted">
-          A policy says how files are stored. A folder has the policy of the folder above it, until
-          it gets another one.
+          A policy determines how files are stored. A folder inherits its parent’s policy unless you
+          give it its own.
         </p>
         {error && <p className="warn">{error}</p>}
         {policies && (
@@ -41,8 +41,8 @@ export function Policies({ watched }: PageProps) {
               <tr>
                 <th>Policy</th>
                 <th>Files are stored as</th>
-                <th className="hide-phone">May fail</th>
-                <th className="num">Room</th>
+                <th className="hide-phone">Tolerates loss of</th>
+                <th className="num">Usable space</th>
                 {hasOwn && (
                   <>
                     <th className="num hide-phone">Used by</th>
@@ -86,7 +86,7 @@ function Row({ policy, hasOwn, onChange }: RowProps) {
       </th>
       <td>
         {schemeOf(policy)}
-        {announce && ', open to everybody'}
+        {announce && ', public'}
         {policy.keepLocal && ', kept local'}
       </td>
       <td className="hide-phone">{plural(shards - needed, 'node')}</td>
@@ -162,12 +162,12 @@ function NewPolicy({ onChange }: { onChange(): void }) {
           </select>
         </label>
         <label>
-          <span className="caption">When the disks fill</span>
+          <span className="caption">When the disks fill up</span>
           <select
             value={Number(keepLocal)}
             onChange={({ target }) => setKeepLocal(target.value === '1')}
           >
-            <option value={0}>May move to the overflow vault</option>
+            <option value={0}>Allow moving to cold storage</option>
             <option value={1}>Keep local</option>
           </select>
         </label>

@@ -16,9 +16,9 @@ export function ProtectDisks() {
   if (layout !== undefined) {
     return (
       <div className="form" role="status">
-        <h2>The disks are in use.</h2>
+        <h2>The disks are set up.</h2>
         <p>{layout}.</p>
-        <p className="muted">The overview shows when your existing files are protected too.</p>
+        <p className="muted">The overview will show when your existing files are protected too.</p>
       </div>
     )
   }
@@ -26,11 +26,11 @@ export function ProtectDisks() {
     <form className="form setup" onSubmit={submit(protect)} onChange={forget}>
       <h2>Protect the disks</h2>
       <p className="muted">
-        Mount each disk on the machine that runs the drive, and make an empty folder on it. Disks
+        Mount each disk on the machine that runs the drive, and create an empty folder on it. Disks
         that you have already added are included.
       </p>
       <label>
-        The folders, one on each line
+        Folders (one per line)
         <textarea
           name="folders"
           rows={3}
@@ -43,7 +43,8 @@ export function ProtectDisks() {
       <div className="flex">
         <Submit isBusy={isBusy}>Protect</Submit>
         <span className="caption">
-          Files take twice their size on two disks, and 1.5 times on three or more of similar size.
+          Files use twice their size with two disks, or 1.5 times with three or more disks of
+          similar size.
         </span>
       </div>
     </form>

@@ -23,7 +23,7 @@ export function RecoveryGuide({ watched: { cluster, nodes } }: PageProps) {
     return (
       <div className="page">
         <h1 className="sentence">
-          Files can be changed. <span>Enough nodes answer.</span>
+          The drive is writable. <span>Enough nodes are online.</span>
         </h1>
         <p>
           <a className="link" href="#system">
@@ -37,16 +37,16 @@ export function RecoveryGuide({ watched: { cluster, nodes } }: PageProps) {
     <div className="page">
       <header>
         <h1 className="sentence">
-          The drive can only be read now.{' '}
+          The drive is read-only right now.{' '}
           <span>
-            {plural(voters.length - away.length, 'vote')} of {voters.length} left, {needed} are
-            needed.
+            It needs {needed} of its {plural(voters.length, 'voting node')} online, but has only{' '}
+            {voters.length - away.length}.
           </span>
         </h1>
       </header>
       <section className="guide">
         <h2>1. Start {missing === 1 ? 'one' : missing} of these nodes</h2>
-        <p className="muted">Everything goes on by itself then. Nothing was lost.</p>
+        <p className="muted">The drive will then resume automatically. Nothing has been lost.</p>
         <ul>
           {away.map((node) => (
             <li key={node.peerId} className="panel">
@@ -54,7 +54,7 @@ export function RecoveryGuide({ watched: { cluster, nodes } }: PageProps) {
               <span className="grow">
                 <b>{titleOf(node)}</b>{' '}
                 <span className="caption">
-                  away since {formatTimeInSentence(node.stateSinceMs)}
+                  offline since {formatTimeInSentence(node.stateSinceMs)}
                 </span>
               </span>
             </li>
@@ -75,15 +75,15 @@ function WithoutThem({ names }: { names: ReadonlyMap<string, string> }) {
   const [isSure, setSure] = useState(false)
   const go = () =>
     recover({ force: true }).then(() => {
-      showToast('This node goes on without the others')
+      showToast('This node is continuing without the others')
       location.hash = '#system'
     }, report)
   return (
     <section className="guide">
-      <h2>2. Only if they are gone for good</h2>
+      <h2>2. Only if they are permanently lost</h2>
       <p className="muted">
-        This node can go on alone, with the state that it knows. The others can't come back into the
-        cluster without a new invitation. Changes that only they knew are lost.
+        This node can continue on its own, from the latest state it has. The other nodes will need a
+        new invitation to rejoin the cluster. Any changes that only they received will be lost.
       </p>
       {found === undefined ? (
         <button
@@ -99,7 +99,9 @@ function WithoutThem({ names }: { names: ReadonlyMap<string, string> }) {
             <Icon name="alert" small />
             <div>
               <p>
-                <b>Left out: {found.lost.map((id) => names.get(id) ?? id).join(', ')}.</b>
+                <b>
+                  Nodes to be removed: {found.lost.map((id) => names.get(id) ?? id).join(', ')}.
+                </b>
               </p>
               {found.warnings.map((warning) => (
                 <p key={warning}>{warning}</p>
@@ -108,10 +110,10 @@ function WithoutThem({ names }: { names: ReadonlyMap<string, string> }) {
           </div>
           <label className="flex">
             <input type="checkbox" checked={isSure} onChange={() => setSure(!isSure)} />
-            They are gone for good, or will never run with their old data again
+            They are permanently lost, or will never run with their old data again
           </label>
           <button type="button" className="btn line danger" disabled={!isSure} onClick={go}>
-            Go on without them
+            Continue without them
           </button>
         </>
       )}

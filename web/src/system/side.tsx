@@ -50,13 +50,13 @@ export function SystemSide({ page }: { page: string }) {
       </ul>
       {known?.cluster.files && <Files watched={known} files={known.cluster.files} />}
       <div className="me">
-        <span className="grow cut small muted" title="The node that you are connected to">
+        <span className="grow cut small muted" title="The machine you are connected to">
           {own?.name}
         </span>
         <button
           type="button"
           className="btn icon tiny"
-          aria-label="Light or dark"
+          aria-label="Switch theme"
           onClick={changeTheme}
         >
           <Icon name="theme" />

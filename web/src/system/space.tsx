@@ -4,14 +4,14 @@ import { Bar } from '../ui/blocks'
 import { formatBytes, plural } from '../ui/format'
 
 const PARTS: [keyof SpaceUse, name: string, note: string][] = [
-  ['filesBytes', 'Files', 'with all their copies'],
-  ['versionsBytes', 'Versions and trash', 'what only they need'],
-  ['historyBytes', 'History', 'sealed states, and older versions that they contain'],
+  ['filesBytes', 'Files', 'including all copies'],
+  ['versionsBytes', 'Versions and trash', 'data that current files don’t use'],
+  ['historyBytes', 'History', 'saved states and the earlier versions they contain'],
   ['uploadsBytes', 'Unfinished uploads', 'freed when they expire'],
-  ['cacheBytes', 'Cache', 'freed when space is short'],
+  ['cacheBytes', 'Cache', 'freed when space runs low'],
   ['garbageBytes', 'Garbage', 'deleted data; most of it is freed within minutes'],
   ['metadataBytes', 'Metadata', 'databases, indexes and logs'],
-  ['ballastBytes', 'Ballast', 'lets a node free space on a full disk'],
+  ['ballastBytes', 'Ballast', 'reserved so that a node can still clean up a full disk'],
 ]
 
 /** Breaks down the combined disk usage of the given nodes by category. */
@@ -23,7 +23,7 @@ export function Space({ nodes }: { nodes: readonly NodeState[] }) {
   const unknown = nodes.length - measured.length
   return (
     <section>
-      <h2>What takes the space</h2>
+      <h2>Disk usage</h2>
       <table className="plain">
         <tbody>
           {PARTS.map(([part, name, note]) => (
@@ -41,7 +41,7 @@ export function Space({ nodes }: { nodes: readonly NodeState[] }) {
           ))}
         </tbody>
       </table>
-      {unknown > 0 && <p className="muted small">Not known for {plural(unknown, 'node')}.</p>}
+      {unknown > 0 && <p className="muted small">No usage data for {plural(unknown, 'node')}.</p>}
     </section>
   )
 }

@@ -19,7 +19,7 @@ export function Topology({ watched: { cluster, nodes } }: { watched: Watched }) 
   return (
     <div className="panel topology">
       <header>
-        <h2>Between the nodes</h2>
+        <h2>Connections</h2>
         <span className="grow" />
         <span className="caption">{hasLabels ? 'ms' : ''}</span>
       </header>
@@ -125,9 +125,9 @@ function describe(nodes: readonly NodeState[], leader: string | undefined): stri
   const busy = nodes.filter(({ pendingBytes }) => pendingBytes > 0).map((node) => titleOf(node))
   return [
     `${plural(nodes.length, 'node')}.`,
-    leading && `${titleOf(leading)} leads.`,
-    away.length > 0 && `Away: ${away.join(', ')}.`,
-    busy.length > 0 && `Getting copies: ${busy.join(', ')}.`,
+    leading && `${titleOf(leading)} is the leader.`,
+    away.length > 0 && `Offline: ${away.join(', ')}.`,
+    busy.length > 0 && `Receiving copies: ${busy.join(', ')}.`,
   ]
     .filter(Boolean)
     .join(' ')

@@ -35,23 +35,23 @@ export function Vaults({ vaults }: Pick<Watched['cluster'], 'vaults'>) {
  */
 export function factsOf(vault: Watched['cluster']['vaults'][number]) {
   const { completeAtMs, checkedAtMs, coldFiles, coldBytes, coldBackup, traffic } = vault
-  const backup = coldBackup ? `except for what ${coldBackup} has copied` : 'with no backup'
+  const backup = coldBackup ? `apart from any copies in ${coldBackup}` : 'with no backup'
   const parts = vault.coldSegments > 0 ? ' and parts of others' : ''
   const what = coldFiles > 0 ? `${plural(coldFiles, 'cold file')}${parts}` : 'Parts of large files'
   return [
     completeAtMs === 0
-      ? 'No complete copy yet'
-      : `Newest complete copy: ${formatTimeInSentence(completeAtMs)}`,
+      ? 'No complete backup yet'
+      : `Last complete backup: ${formatTimeInSentence(completeAtMs)}`,
     vault.excludedPaths.length > 0 && `Not backed up: ${vault.excludedPaths.join(', ')}`,
     checkedAtMs === 0
-      ? 'No restore tried yet'
-      : `Restore tried: ${formatTimeInSentence(checkedAtMs)}`,
+      ? 'Restore not tested yet'
+      : `Last restore test: ${formatTimeInSentence(checkedAtMs)}`,
     vault.isOverflow &&
       (vault.takesOverflow
-        ? 'Files move there when the disks fill'
-        : 'It is the overflow, but no files can move there now'),
-    coldBytes > 0 && `${what} (${formatBytes(coldBytes)}) only there, ${backup}`,
+        ? 'Used as cold storage when the disks fill up'
+        : 'Used as cold storage, but can’t accept files right now'),
+    coldBytes > 0 && `${what} (${formatBytes(coldBytes)}) stored only here, ${backup}`,
     traffic &&
-      `This month: ${formatBytes(traffic.uploadedBytes)} up in ${plural(traffic.writeRequests, 'request')}, ${formatBytes(traffic.downloadedBytes)} down in ${plural(traffic.readRequests, 'request')}`,
+      `This month: ${formatBytes(traffic.uploadedBytes)} uploaded in ${plural(traffic.writeRequests, 'request')}, ${formatBytes(traffic.downloadedBytes)} downloaded in ${plural(traffic.readRequests, 'request')}`,
   ]
 }

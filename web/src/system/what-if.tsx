@@ -34,7 +34,7 @@ function choicesFor(node: NodeState, nodes: readonly NodeState[]): Choice[] {
           },
         ]
       : []),
-    ...(isWholeZone ? [{ title: `the whole ${node.zone}`, failure: { zone: node.zone } }] : []),
+    ...(isWholeZone ? [{ title: `all nodes in ${node.zone}`, failure: { zone: node.zone } }] : []),
     ...(node.disks.length > 1
       ? node.disks.map(({ id }, at) => ({ title: `only disk ${at + 1}`, failure: { disk: id } }))
       : []),
@@ -58,7 +58,7 @@ export function WhatIf({ node, watched }: { node: NodeState; watched: Watched })
       <div className="ask">
         <h2>What if it fails?</h2>
         <p className="muted">
-          Nothing happens yet. This is worked out from where the copies are at this moment.
+          This is only a simulation, based on where the copies are stored right now.
         </p>
         <fieldset>
           <legend className="sr">What fails</legend>
@@ -117,9 +117,9 @@ function ZoneMap({ nodes, failed }: { nodes: readonly NodeState[]; failed: reado
 type Level = 'fine' | 'care' | 'bad'
 
 const LEVELS = {
-  fine: { icon: 'check', kind: 'faint', text: 'Fine' },
-  care: { icon: 'alert', kind: 'warn', text: 'Take care' },
-  bad: { icon: 'error', kind: 'bad', text: 'Bad' },
+  fine: { icon: 'check', kind: 'faint', text: 'OK' },
+  care: { icon: 'alert', kind: 'warn', text: 'Warning' },
+  bad: { icon: 'error', kind: 'bad', text: 'Critical' },
 }
 
 function Outcome({ outcome, nodes }: { outcome: FailureOutcome; nodes: readonly NodeState[] }) {
@@ -157,44 +157,46 @@ function rowsOf(outcome: FailureOutcome, nodes: readonly NodeState[]): [Level, s
   const time = seconds === undefined ? '' : formatDuration(seconds * 1000)
   const later =
     failuresToleratedAfterRepair > failuresTolerated
-      ? `. After ${time}, ${failuresToleratedAfterRepair}`
+      ? ` (${failuresToleratedAfterRepair} after ${time})`
       : ''
   const names = nodes
     .filter(({ peerId }) => receivers.includes(peerId))
     .map((node) => titleOf(node))
     .join(', ')
   const votes = `Not possible: ${plural(votersLeft, 'vote is', 'votes are')} left, ${plural(votersNeeded, 'is', 'are')} needed`
-  const goesOn = electsLeader ? 'Goes on. Another leader is elected within seconds.' : 'Goes on'
+  const goesOn = electsLeader
+    ? 'Still possible. A new leader is elected within seconds.'
+    : 'Still possible'
   const isTight = usableBytesThen < usableBytes / 4
   return [
     unreadableBytes > 0
       ? [
           'bad',
           "Files that can't be read",
-          `At least ${formatBytes(unreadableBytes)}, until it is back`,
+          `At least ${formatBytes(unreadableBytes)}, until it is back online`,
         ]
       : ['fine', "Files that can't be read", 'None'],
     canChange ? ['fine', 'Changing files', goesOn] : ['bad', 'Changing files', votes],
     [
       failuresTolerated > 0 ? 'fine' : 'care',
-      'Nodes that may fail next',
+      'Further failures tolerated',
       `${failuresTolerated > 0 ? failuresTolerated : 'None'}${later}`,
     ],
     [
       isTight ? 'care' : 'fine',
-      'Room for new files',
+      'Space for new files',
       canChange
-        ? `${formatBytes(usableBytesThen)}, now ${formatBytes(usableBytes)}`
-        : "None while files can't be changed",
+        ? `${formatBytes(usableBytesThen)} (currently ${formatBytes(usableBytes)})`
+        : 'None while the drive is read-only',
     ],
     [
       canChange ? 'fine' : 'care',
-      'To be copied again',
+      'Data to copy again',
       copyBytes > 0
         ? `${formatBytes(copyBytes)}, to ${names}`
         : canChange
           ? 'Nothing'
-          : 'Nothing until files can be changed',
+          : 'Nothing while the drive is read-only',
     ],
   ]
 }

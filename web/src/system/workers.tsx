@@ -23,8 +23,8 @@ export function Workers({ watched: { cluster, nodes } }: PageProps) {
       </header>
       <div className="page">
         <p className="muted">
-          What {own ? titleOf(own) : 'this node'} does in the background. A worker repeats a step
-          that has failed. Other nodes have workers of their own.
+          Background tasks on {own ? titleOf(own) : 'this node'}. Failed steps are retried
+          automatically. Each node has its own workers.
         </p>
         <div className="fields">
           <label>
@@ -34,7 +34,7 @@ export function Workers({ watched: { cluster, nodes } }: PageProps) {
               onChange={({ target }) => setErrorsOnly(target.value === 'errors')}
             >
               <option value="all">all workers</option>
-              <option value="errors">workers that have had an error</option>
+              <option value="errors">workers with errors</option>
             </select>
           </label>
         </div>
@@ -82,7 +82,7 @@ function Row({ worker }: { worker: Worker }) {
       <td>
         <span className={state === 'failing' ? 'tag warn' : 'tag'}>{state}</span>{' '}
         <span className="caption hide-phone">
-          {stepMs !== undefined && `step began ${formatDuration(stepMs)} ago`}
+          {stepMs !== undefined && `step started ${formatDuration(stepMs)} ago`}
           {nextInMs !== undefined && `next in ${formatDuration(nextInMs)}`}
         </span>
       </td>

@@ -15,23 +15,23 @@ export function WorthKnowing({ watched: { nodes, cluster } }: { watched: Watched
   if (server !== undefined && second === undefined && spares.length > 0) {
     return (
       <p className="small">
-        <b>The drive needs {titleOf(server)}.</b> If it fails, you can continue on{' '}
+        <b>The drive depends on {titleOf(server)}.</b> If it fails, you can continue on{' '}
         {spares.join(' or ')} with one command.
         {spares.length > 1 &&
-          ' If all three are always on, make them full-time: then the drive continues by itself.'}
+          ' If all three are always on, make them full-time so that the drive continues automatically.'}
       </p>
     )
   }
   if (voters.length < 2) {
     const complete = cluster.vaults.filter(({ completeAtMs }) => completeAtMs > 0)
     // Only S3 vaults report traffic, which distinguishes them from local folders.
-    const unless = complete.some(({ traffic }) => traffic) ? '' : ', if that is on another disk'
+    const unless = complete.some(({ traffic }) => traffic)
+      ? ''
+      : ', provided that it is on another disk'
     return (
       <p className="small">
         <b>There is only one node.</b> If it fails,{' '}
-        {complete.length > 0
-          ? `only the copy in the vault is left${unless}.`
-          : 'your files are gone with it.'}
+        {complete.length > 0 ? `only the backup remains${unless}.` : 'you lose your files.'}
       </p>
     )
   }
@@ -39,8 +39,8 @@ export function WorthKnowing({ watched: { nodes, cluster } }: { watched: Watched
   if (voters.length === 2) {
     return (
       <p className="small">
-        <b>With two nodes, both must run</b> before files can be changed. A third one that only
-        votes is enough.
+        <b>With two nodes, both must be online</b> to change files. To avoid this, add a third node,
+        even one that only votes.
       </p>
     )
   }
@@ -50,18 +50,18 @@ export function WorthKnowing({ watched: { nodes, cluster } }: { watched: Watched
     const part = zones.size > 1 && !zones.has('') ? 'zone' : 'node'
     return (
       <p className="small">
-        <b>No single {part} decides.</b> Files can be changed while {needed} of {voters.length}{' '}
-        votes answer.
+        <b>The drive doesn’t depend on any single {part}.</b> It stays writable while {needed} of{' '}
+        {voters.length} voting nodes are online.
       </p>
     )
   }
   const members = voters.filter((node) => node.zone === zone)
   return (
     <p className="small">
-      <b>If the whole {zone} loses power,</b> files can't be changed until it is back: it has{' '}
-      {members.length} of the {voters.length} votes.{' '}
+      <b>If {zone} loses power,</b> the drive is read-only until it is back, because that zone has{' '}
+      {members.length} of the {voters.length} voting nodes.{' '}
       <a className="link" href={`#system/nodes/${members[0]!.peerId}`} title={titleOf(members[0]!)}>
-        Try it
+        Simulate it
       </a>
     </p>
   )

@@ -12,7 +12,7 @@ import { Icon } from './icons'
 export function CopiedText({ text, name }: { text: string; name: string }) {
   const copy = async () => {
     await copyText(text)
-    showToast(`The ${name} is copied`)
+    showToast(`Copied the ${name}`)
   }
   return (
     <code className="flex copied">

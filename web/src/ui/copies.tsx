@@ -26,10 +26,10 @@ const ORDER: readonly CopyState[] = ['there', 'half', 'away', 'lost']
 
 function describeCopies(states: readonly CopyState[]): string {
   const count = (state: CopyState) => states.filter((each) => each === state).length
-  if (count('lost') > 0) return 'It can’t be read now: all nodes that have it are away'
+  if (count('lost') > 0) return 'Unavailable: all machines that store this file are offline'
   const others = [
-    count('half') > 0 && `${count('half')} being made`,
-    count('away') > 0 && `${count('away')} on a node that is away`,
+    count('half') > 0 && `${count('half')} in progress`,
+    count('away') > 0 && `${count('away')} offline`,
   ]
   return [plural(count('there'), 'copy', 'copies'), ...others].filter(Boolean).join(', ')
 }
@@ -42,7 +42,7 @@ export function Copies({ placement }: { placement: Placement }) {
   const members = useStore(system)?.cluster.members ?? []
   if (placement.vault !== undefined) {
     const isPart = placement.holders.length > 0
-    const title = `${isPart ? 'A part is only' : 'Only'} in the vault “${placement.vault}”`
+    const title = `${isPart ? 'Part of this file' : 'This file'} is only in cold storage (“${placement.vault}”)`
     return (
       <span className="caption" title={title}>
         {isPart ? 'Partly cold' : 'Cold'}

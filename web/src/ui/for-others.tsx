@@ -60,15 +60,15 @@ export function AddressNote({ address, onChange }: AddressNoteProps) {
         <b>Only browsers on this machine can open the drive.</b>
         {isOwner ? (
           <>
-            If you open it to your network, others still need a login or a link. You can close it
-            again under Devices.
+            If you allow access from your network, other people will still need a login or a link.
+            You can turn this off again under Devices.
             <button type="button" className="btn line" aria-disabled={isBusy} onClick={open}>
-              Open it to my network
+              Allow network access
             </button>
           </>
         ) : (
           <span>
-            Its owner can open it to the network
+            Its owner can allow network access
             <ForAdmins>
               {' '}
               with <Command words="web --lan" />
@@ -83,7 +83,8 @@ export function AddressNote({ address, onChange }: AddressNoteProps) {
   return (
     <p className="note">
       <span>
-        This address works in your network, not from the internet. Browsers warn of it until they{' '}
+        This address works on your network, but not from the internet. Browsers show a security
+        warning until they are set up to{' '}
         <a className="link" href="/#trust" target="_blank" rel="noreferrer">
           trust this drive
         </a>
@@ -101,27 +102,31 @@ export function LanLine() {
   if (!isOwner || !address?.isLan) return null
   const close = () =>
     setLan(false)
-      .then(() => showToast('The drive is closed to your network'), report)
+      .then(() => showToast('Network access turned off'), report)
       .finally(() => {
         setAsking(false)
         read()
       })
   return (
     <p className="note lan-line">
-      <span className="grow">The drive is open to your network, at {address.origin}</span>
+      <span className="grow">The drive is available on your network at {address.origin}</span>
       <button type="button" className="btn tiny line" onClick={() => setAsking(true)}>
-        Close it
+        Turn off
       </button>
-      <MessageBox title="Close the drive" isOpen={isAsking} onClose={() => setAsking(false)}>
+      <MessageBox
+        title="Turn off network access"
+        isOpen={isAsking}
+        onClose={() => setAsking(false)}
+      >
         <div className="ask-first">
-          <h2>Close the drive to your network?</h2>
+          <h2>Turn off network access?</h2>
           <p className="muted">
-            Computers with dps-node go on syncing. Links, phones and browsers on other machines stop
-            working{isHere ? '' : ', this one too'}. To open it again, run on its machine:{' '}
-            <Command words="web --lan" />
+            Computers running dps-node will keep syncing. Links, phones and browsers on other
+            machines will stop working{isHere ? '' : ', including this browser'}. To turn it back
+            on, run this on the drive’s machine: <Command words="web --lan" />
           </p>
           <button type="button" className="btn line danger" onClick={close}>
-            Close the drive
+            Turn off network access
           </button>
         </div>
       </MessageBox>

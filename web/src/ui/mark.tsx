@@ -3,7 +3,7 @@
 export type MarkState = 'whole' | 'away'
 
 const MEANING = {
-  whole: 'All copies are there',
+  whole: 'All copies are available',
   away: 'A copy is missing',
 }
 

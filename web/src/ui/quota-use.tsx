@@ -24,7 +24,7 @@ export function QuotaUse({ quota, onChanged }: { quota: Quota; onChanged(): void
         {formatBytes(usedBytes)} of {formatBytes(limitBytes)} used
       </p>
       <dl className="kv">
-        <dt>Entries</dt>
+        <dt>Files and folders</dt>
         <dd>
           {quota.entries.toLocaleString('en')} of {quota.entriesLimit.toLocaleString('en')}
         </dd>
@@ -41,14 +41,14 @@ export function QuotaUse({ quota, onChanged }: { quota: Quota; onChanged(): void
         {isAsking ? (
           <div className="note warn" role="alert">
             <p className="grow">
-              The trash and the earlier versions in {path} will be gone for good. The history keeps
-              what it contains.
+              The trash and the earlier versions in {path} will be permanently deleted. Files saved
+              in the history are kept.
             </p>
             <button type="button" className="btn tiny" onClick={() => setAsking(false)}>
-              Keep
+              Cancel
             </button>
             <button type="button" className="btn tiny danger" onClick={() => run(emptyTrashBelow)}>
-              Delete for good
+              Delete permanently
             </button>
           </div>
         ) : (

@@ -10,5 +10,5 @@ export function useByline(author: Author | undefined): string {
   const members = useStore(system)?.cluster.members ?? []
   if (author?.actor) return `by ${author.actor}`
   const name = members.find(({ peerId }) => peerId === author?.node)?.name
-  return name ? `through ${name}` : ''
+  return name ? `via ${name}` : ''
 }

@@ -34,7 +34,7 @@ export function healthService(
       run({ service }) {
         const status = statusOf(service)
         if (status !== Status.SERVICE_UNKNOWN) return { status }
-        throw new DpsError('NOT_FOUND', `api: there is no service ${service.slice(0, 200)}`)
+        throw new DpsError('NOT_FOUND', `api: unknown service ${service.slice(0, 200)}`)
       },
     },
     watch: {
@@ -43,7 +43,7 @@ export function healthService(
         if (watchers === WATCHERS_MAX) {
           throw new DpsError(
             'RESOURCE_EXHAUSTED',
-            `api: ${WATCHERS_MAX} clients watch the health already`,
+            `api: too many health watchers (the limit is ${WATCHERS_MAX})`,
           )
         }
         watchers++

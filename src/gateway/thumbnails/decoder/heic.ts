@@ -226,7 +226,8 @@ export class HeicDecoder {
 
   #allocate(sizeBytes: number): number {
     const start = this.#call('malloc', sizeBytes)
-    if (start === 0) throw new DpsError('RESOURCE_EXHAUSTED', 'the picture needs too much memory')
+    if (start === 0)
+      throw new DpsError('RESOURCE_EXHAUSTED', 'not enough memory to decode the image')
     return start
   }
 

@@ -52,7 +52,7 @@ function fitting(image: VipsImage) {
 
 function checkSize({ width, height }: { width: number; height: number }): void {
   if (width * height > PIXELS_MAX)
-    throw new DpsError('INVALID_ARGUMENT', 'the picture has too many pixels')
+    throw new DpsError('INVALID_ARGUMENT', 'the image has too many pixels')
 }
 
 function shrinkFile(vips: Vips, bytes: Uint8Array, side: number): VipsImage {

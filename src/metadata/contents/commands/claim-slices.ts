@@ -22,7 +22,7 @@ export const claimSlices = contentCommand({
     checkHolders(draft.view, [...new Set(holders.map(({ peerId }) => peerId))])
     const isCoded = coding?.slices.length === holders.length && coding.needed > 0
     if (!isCoded || !isReadableFrom(written, newHolders(holders, { isCoded }))) {
-      throw new DpsError('INVALID_ARGUMENT', 'too few slices of a content have a holder')
+      throw new DpsError('INVALID_ARGUMENT', 'too few slices of the file have a holder')
     }
     if (draft.content(fileId) !== undefined && copiesCount(draft.view, fileId) === 0)
       storeAnew(draft, fileId, written, holders[0]!.peerId)

@@ -45,7 +45,10 @@ export const removePolicy = contentCommand({
     if (draft.policy(name) === undefined) {
       const isBuiltIn = builtInPolicy(name) !== undefined
       throw isBuiltIn
-        ? new DpsError('FAILED_PRECONDITION', `the policy '${name}' always exists`)
+        ? new DpsError(
+            'FAILED_PRECONDITION',
+            `the policy '${name}' is built in and can't be removed`,
+          )
         : new DpsError('NOT_FOUND', `there is no policy '${name}'`)
     }
     if (draft.usesOf(name) > 0) {
@@ -60,13 +63,13 @@ const NAME = /^[a-z0-9][a-z0-9._-]{0,31}$/
 
 function checkName(name: string): void {
   if (describedPolicy(name) !== undefined) {
-    throw new DpsError('INVALID_ARGUMENT', `the name '${name}' already says how files are stored`, {
+    throw new DpsError('INVALID_ARGUMENT', `the name '${name}' is reserved for a built-in policy`, {
       hint: 'choose another name',
     })
   }
   if (NAME.test(name) && name !== SLICE_POLICY) return
-  throw new DpsError('INVALID_ARGUMENT', `'${name}' can't be the name of a policy`, {
-    hint: 'use up to 32 small letters, digits, dots and hyphens, for example: photos',
+  throw new DpsError('INVALID_ARGUMENT', `'${name}' is not a valid policy name`, {
+    hint: 'use up to 32 lowercase letters, digits, dots and hyphens, for example: photos',
   })
 }
 
@@ -88,13 +91,19 @@ export function checkPolicy({
   keepLocal,
 }: Policy): void {
   if (cold !== undefined && keepLocal) {
-    throw new DpsError('INVALID_ARGUMENT', "files that are kept local can't become cold")
+    throw new DpsError('INVALID_ARGUMENT', "files that are kept local can't move to cold storage")
   }
   if (cold !== undefined && announce) {
-    throw new DpsError('INVALID_ARGUMENT', "announced files can't be cold: peers need a holder")
+    throw new DpsError(
+      'INVALID_ARGUMENT',
+      "announced files can't move to cold storage, because peers download them from your nodes",
+    )
   }
   if (cold !== undefined && !(Number.isSafeInteger(cold.afterMs) && cold.afterMs >= 1000)) {
-    throw new DpsError('INVALID_ARGUMENT', 'files can become cold after one second at the earliest')
+    throw new DpsError(
+      'INVALID_ARGUMENT',
+      'the delay before files move to cold storage must be at least one second',
+    )
   }
   const isValid =
     needed === 1
@@ -110,13 +119,13 @@ export function checkPolicy({
   if (minCopies !== undefined && minCopies > failuresTolerated + 1) {
     throw new DpsError(
       'INVALID_ARGUMENT',
-      `a put can't wait for ${minCopies} copies: the policy makes only ${failuresTolerated + 1}`,
+      `a put can't wait for ${minCopies} copies: the policy stores only ${failuresTolerated + 1}`,
     )
   }
   if (zones !== undefined && zones > shards) {
     throw new DpsError(
       'INVALID_ARGUMENT',
-      `${plural(shards, 'copy', 'copies')} can't be in ${zones} zones`,
+      `${plural(shards, 'copy', 'copies')} can't be spread over ${zones} zones`,
     )
   }
 }

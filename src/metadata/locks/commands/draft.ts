@@ -138,13 +138,9 @@ export class LocksDraft {
 
 /** Returns the FAILED_PRECONDITION error for a lock session that has expired or was closed. */
 export function sessionOver(): DpsError {
-  return new DpsError(
-    'FAILED_PRECONDITION',
-    'the locks of this node are lost: its lease has ended',
-    {
-      hint: 'open the file again',
-    },
-  )
+  return new DpsError('FAILED_PRECONDITION', "this node's file locks have expired", {
+    hint: 'open the file again',
+  })
 }
 
 function isSameFile(a: LockedFile, b: LockedFile): boolean {

@@ -16,7 +16,7 @@ export const openLockSession = defineCommand({
   audit: null,
   apply: (context, { holder, ttlMs }) => {
     if (holder === '' || holder.length > HOLDER_CHARS_MAX) {
-      throw new DpsError('INVALID_ARGUMENT', 'a session of locks needs the peer id of its holder')
+      throw new DpsError('INVALID_ARGUMENT', "a lock session requires its owner's peer id")
     }
     const draft = new LocksDraft(context)
     const expiresAtMs = context.timeMs + checkTtl(ttlMs)
@@ -58,5 +58,5 @@ export const endLockSessions = defineCommand({
 
 function checkTtl(ttlMs: number): number {
   if (ttlMs > 0 && ttlMs <= LOCK_SESSION_TTL_MS_MAX) return ttlMs
-  throw new DpsError('INVALID_ARGUMENT', `a session of locks can't last ${ttlMs} ms`)
+  throw new DpsError('INVALID_ARGUMENT', `invalid lock session TTL: ${ttlMs} ms`)
 }

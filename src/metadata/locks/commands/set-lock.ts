@@ -72,7 +72,7 @@ function withinLimit<T>(held: readonly T[], before: readonly T[]): readonly T[] 
 }
 
 function tooManyLocks(): DpsError {
-  return new DpsError('RESOURCE_EXHAUSTED', `more than ${LOCKS_MAX} locks on one file`)
+  return new DpsError('RESOURCE_EXHAUSTED', `a file can have at most ${LOCKS_MAX} locks`)
 }
 
 export const reviewLocks = defineCommand({

@@ -29,7 +29,7 @@ export const mkdir = namespaceCommand({
 })
 
 function make(draft: NamespaceDraft, { place, attributes }: Pick<Mkdir, 'place' | 'attributes'>) {
-  const exists = () => new DpsError('ALREADY_EXISTS', `${pathOf(draft, place)} exists`)
+  const exists = () => new DpsError('ALREADY_EXISTS', `${pathOf(draft, place)} already exists`)
   if (place.names.length === 0) {
     directoryAt(draft, place)
     throw exists()

@@ -91,7 +91,7 @@ export const setFolderWindow = namespaceCommand({
     checkWindow(windowMs ?? 0)
     const id = expectedDirectory(draft, place, expected)
     if (id === ROOT_DIRECTORY) {
-      throw new DpsError('INVALID_ARGUMENT', 'the top folder has no folder above it')
+      throw new DpsError('INVALID_ARGUMENT', 'the root folder has no parent folder')
     }
     draft.setFolderWindow(id, windowMs)
     return {}
@@ -100,5 +100,5 @@ export const setFolderWindow = namespaceCommand({
 
 function checkWindow(windowMs: number): void {
   if (windowMs <= UNDO_WINDOW_MS_MAX) return
-  throw new DpsError('INVALID_ARGUMENT', 'past versions can be kept for at most 100 years')
+  throw new DpsError('INVALID_ARGUMENT', 'earlier versions can be kept for at most 100 years')
 }

@@ -25,7 +25,7 @@ import type { NamespaceDraft } from './draft.js'
  */
 export function checkAuthor(by: Author): void {
   if (by === undefined || (by !== '' && Buffer.byteLength(by) <= AUTHOR_BYTES_MAX)) return
-  throw new DpsError('INVALID_ARGUMENT', 'a change needs the peer id of the node that makes it')
+  throw new DpsError('INVALID_ARGUMENT', "a change requires its author's peer id")
 }
 
 /**
@@ -215,7 +215,7 @@ export function holdFolder(draft: NamespaceDraft, id: DirectoryId, untilMs: numb
 export function checkMoveTo(draft: NamespaceDraft, { directoryId, name }: Spot): void {
   const path = pathOf(draft, { directoryId, names: [name] })
   if (isUploadPath(path)) {
-    throw new DpsError('PERMISSION_DENIED', `/${UPLOADS_FOLDER} is only for uploads of S3`)
+    throw new DpsError('PERMISSION_DENIED', `/${UPLOADS_FOLDER} is reserved for S3 uploads`)
   }
   if (!hasObjectLock(draft, directoryId)) return
   throw new DpsError('PERMISSION_DENIED', `${path} is in a bucket with object lock`, {

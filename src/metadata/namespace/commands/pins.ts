@@ -22,7 +22,7 @@ export const pinContent = namespaceCommand({
     if (Buffer.byteLength(name) > NAME_BYTES_MAX) {
       throw new DpsError(
         'INVALID_ARGUMENT',
-        `the name of a pin has at most ${NAME_BYTES_MAX} bytes`,
+        `a pin name can be at most ${NAME_BYTES_MAX} bytes long`,
       )
     }
     if (written !== undefined && 'holders' in written) checkWritten(draft.ledger.view, written)

@@ -80,7 +80,11 @@ function checkLock(draft: NamespaceDraft, entry: NamespaceEntry, span: Span): vo
  * block contains it.
  */
 export function lockedContent(): DpsError {
-  return new DpsError('FAILED_PRECONDITION', 'a locked block of the history contains this file', {
-    hint: 'see for how long the history is locked: dps-node history retention show',
-  })
+  return new DpsError(
+    'FAILED_PRECONDITION',
+    'this file is in a locked part of the version history',
+    {
+      hint: 'see how long the history is locked: dps-node history retention show',
+    },
+  )
 }

@@ -70,13 +70,10 @@ export function applyRename(draft: NamespaceDraft, command: Rename): EntryChange
     if (draft.isDevice && isUploadPath(pathOf(draft, from))) checkMayExpire(draft)
     if (isWithin(draft, target.directoryId, source.entry.directoryId)) {
       const paths = `${pathOf(draft, from)} to ${pathOf(draft, to)}`
-      throw new DpsError('INVALID_ARGUMENT', `a directory cannot move into itself: ${paths}`)
+      throw new DpsError('INVALID_ARGUMENT', `a directory can't be moved into itself: ${paths}`)
     }
     if (isBucketName(source.name) !== isBucketName(target.name)) {
-      throw new DpsError(
-        'INVALID_ARGUMENT',
-        "a folder can't become a bucket, nor a bucket a folder",
-      )
+      throw new DpsError('INVALID_ARGUMENT', "a folder can't be renamed to a bucket, or vice versa")
     }
     if (target.entry !== undefined) checkEmpty(draft, to, target.entry)
   } else if (target.entry?.kind === 'directory') {

@@ -36,14 +36,17 @@ function applySettle(
   })
   const names = new Set(sides.map((side) => side.name))
   if (names.size < sides.length || sides.some((side) => side.directoryId !== directoryId)) {
-    throw new DpsError('INVALID_ARGUMENT', 'a conflict is between different entries of one folder')
+    throw new DpsError(
+      'INVALID_ARGUMENT',
+      'the conflicting entries must be distinct and in the same folder',
+    )
   }
   if (others.length > 0 && draft.windows.windowMs(directoryId) === 0) {
     const folder = pathOf(draft, { directoryId, names: [] })
     throw new DpsError(
       'FAILED_PRECONDITION',
-      `${folder} has no trash, so the other version would be gone for good`,
-      { hint: 'keep both, and then remove the one that you do not need' },
+      `${folder} has no trash, so the other version would be permanently deleted`,
+      { hint: "keep both, then delete the one you don't need" },
     )
   }
   for (const other of sides.slice(1)) {

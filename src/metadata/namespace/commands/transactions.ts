@@ -30,7 +30,7 @@ export function open(
   { holder, ttlMs }: Omit<OpenTransaction, 'type'>,
 ): { transactionId: number; expiresAtMs: number } {
   if (holder === '' || holder.length > HOLDER_CHARS_MAX || holder.includes('/')) {
-    throw new DpsError('INVALID_ARGUMENT', 'a transaction needs the peer id of its holder')
+    throw new DpsError('INVALID_ARGUMENT', "a transaction requires its owner's peer id")
   }
   const transactionId = draft.version
   const { nowMs } = draft
@@ -48,7 +48,7 @@ export const renewTransaction = namespaceCommand({
   apply: (draft, { transactionId, ttlMs }) => {
     const transaction = draft.transaction(transactionId)
     if (transaction === undefined)
-      throw new DpsError('NOT_FOUND', `transaction ${transactionId} is over`)
+      throw new DpsError('NOT_FOUND', `write transaction ${transactionId} is no longer open`)
     const expiresAtMs = Math.max(transaction.expiresAtMs, draft.nowMs + checkTtl(ttlMs))
     draft.setTransaction(transactionId, { ...transaction, expiresAtMs })
     return { expiresAtMs }
@@ -77,5 +77,5 @@ export const closeTransactions = namespaceCommand({
 
 function checkTtl(ttlMs: number): number {
   if (Number.isSafeInteger(ttlMs) && ttlMs > 0 && ttlMs <= TRANSACTION_TTL_MS_MAX) return ttlMs
-  throw new DpsError('INVALID_ARGUMENT', `a transaction cannot last ${ttlMs} ms`)
+  throw new DpsError('INVALID_ARGUMENT', `invalid transaction TTL: ${ttlMs} ms`)
 }

@@ -143,7 +143,10 @@ export class UsageDraft {
   ): void {
     for (let at = to.parentId ?? DETACHED; at !== DETACHED; at = this.get(at).parentId) {
       if (at === id)
-        throw new DpsError('INVALID_ARGUMENT', "a folder can't be in an upload for itself")
+        throw new DpsError(
+          'INVALID_ARGUMENT',
+          "an upload can't have its own folder as its destination",
+        )
     }
     const before = this.get(id)
     const now = { ...before, ...to }
@@ -193,7 +196,7 @@ function tooDeep(): DpsError {
     'INVALID_ARGUMENT',
     `folders can be nested at most ${DEPTH_MAX} levels deep`,
     {
-      hint: 'choose a place nearer to the top; a moved folder counts with the most levels that it has had',
+      hint: 'choose a less deeply nested location; a moved folder counts with the greatest depth it has ever had',
     },
   )
 }

@@ -70,7 +70,7 @@ export function withUserAttribute(
   if (!isValid) {
     throw new DpsError(
       'INVALID_ARGUMENT',
-      `${JSON.stringify(name)} is no name of a user attribute`,
+      `${JSON.stringify(name)} is not a valid user attribute name`,
       {
         hint: 'the name must begin with "user."',
       },
@@ -80,7 +80,8 @@ export function withUserAttribute(
   if (name === S3_LOCK_ATTRIBUTE && isThere && value === undefined) throw lockedObject()
   // S3 relies on this attribute to find object versions and their ids.
   if (name === S3_VERSIONS_ATTRIBUTE && before?.has(S3_LOCK_ATTRIBUTE)) throw lockedObject()
-  if (exists === false && isThere) throw new DpsError('ALREADY_EXISTS', `${path} has ${name}`)
+  if (exists === false && isThere)
+    throw new DpsError('ALREADY_EXISTS', `${path} already has the attribute ${name}`)
   if (!isThere && (exists || value === undefined)) {
     throw new DpsError('FAILED_PRECONDITION', `${path} has no attribute ${name}`)
   }
@@ -88,7 +89,7 @@ export function withUserAttribute(
   if (value === undefined) user.delete(name)
   else user.set(name, value)
   if (sizeOf(user) > USER_ATTRIBUTES_BYTES_MAX) {
-    const message = `the attributes of ${path} would take more than ${USER_ATTRIBUTES_BYTES_MAX} bytes`
+    const message = `the attributes of ${path} would exceed ${USER_ATTRIBUTES_BYTES_MAX} bytes`
     throw new DpsError('RESOURCE_EXHAUSTED', message)
   }
   if (user.size > USER_ATTRIBUTES_MAX) {

@@ -31,7 +31,7 @@ export const addSegments = namespaceCommand({
     const transaction = draft.openTransaction(transactionId)
     const { policy = named, segments: before = [] } = transaction.held ?? {}
     if (Buffer.byteLength(policy) > POLICY_BYTES_MAX) {
-      throw new DpsError('INVALID_ARGUMENT', 'too long a name of a policy')
+      throw new DpsError('INVALID_ARGUMENT', 'the policy name is too long')
     }
     if (before.length + segments.length > SEGMENTS_MAX) {
       throw new DpsError('RESOURCE_EXHAUSTED', `a file can have at most ${SEGMENTS_MAX} segments`)

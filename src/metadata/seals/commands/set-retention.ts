@@ -54,7 +54,7 @@ export const setRetention = defineCommand({
       throw new DpsError('INVALID_ARGUMENT', 'states can be kept for at most 100 years')
     }
     if (statesOf(wanted) > STATES_MAX) {
-      throw new DpsError('INVALID_ARGUMENT', `more than ${STATES_MAX} states can't be kept`, {
+      throw new DpsError('INVALID_ARGUMENT', `at most ${STATES_MAX} states can be kept`, {
         hint: 'keep hourly and daily states for a shorter time, and weekly or monthly ones for longer',
       })
     }
@@ -88,7 +88,7 @@ export function checkLock(before: Retention, wanted: Omit<SetRetention, 'type'>)
       hint: 'see the current setting with: dps-node history retention show',
     })
   }
-  if (wanted.lockMs < lockMs) refuse('the lock can be made longer, but not shorter')
+  if (wanted.lockMs < lockMs) refuse('the lock can be extended, but not shortened')
   for (const name of RULE) {
     if (wanted[name] < Math.min(before[name], lockMs)) {
       refuse(`${PERIODS[name]} can't be kept for a shorter time`)

@@ -29,7 +29,7 @@ export const signBlock = defineCommand({
       throw new DpsError('PERMISSION_DENIED', `${signer} was not a voter when the state was sealed`)
     }
     if (!isSignedBy(blockText(seal, root), { signer, signature })) {
-      throw new DpsError('INVALID_ARGUMENT', `the signature of ${signer} is wrong`)
+      throw new DpsError('INVALID_ARGUMENT', `the signature of ${signer} is invalid`)
     }
     const isFirst = seal.signatures.every((other) => other.signer !== signer)
     const signatures = isFirst ? [...seal.signatures, { signer, root, signature }] : seal.signatures

@@ -115,8 +115,8 @@ export const addedByGuest = new Store<readonly string[]>([])
 
 const GUEST_ADVICE: Record<string, string> = {
   offline: 'The connection was lost.',
-  unavailable: 'The drive can’t take files now. Try again later.',
-  unauthenticated: 'This link has ended, or has a new password. Reload the page.',
+  unavailable: 'The drive can’t accept files right now. Try again later.',
+  unauthenticated: 'This link is no longer valid, or its password has changed. Reload the page.',
 }
 
 /**
@@ -141,7 +141,7 @@ export function linkOf(link: string): Destination {
       // Check the size up front, because a browser that is still sending may not surface the node's
       // rejection.
       if (file.size > roomBytes) {
-        throw new ApiError('out_of_range', 'this link has no room for a file of this size')
+        throw new ApiError('out_of_range', 'this file is larger than the space left on this link')
       }
       await addSharedFile(link, file, sending)
       roomBytes -= file.size
@@ -152,6 +152,6 @@ export function linkOf(link: string): Destination {
     findRemaining: async (_, items) => [...items],
     abandon: () => {},
     explain: (error) =>
-      GUEST_ADVICE[error.code] ?? `${error.sentence} Tell the person who gave you the link.`,
+      GUEST_ADVICE[error.code] ?? `${error.sentence} Contact the person who sent you the link.`,
   }
 }

@@ -22,7 +22,8 @@ export interface Progress {
   readonly sentBytes: number
 }
 
-const INTERRUPTED = 'The page was closed or reloaded, and the browser has lost access to the files.'
+const INTERRUPTED =
+  'The page was closed or reloaded, so the browser no longer has access to these files.'
 
 /**
  * Counts an upload's total and completed files and bytes.

@@ -46,7 +46,7 @@ export interface Upload {
   handles: readonly FileSystemHandle[]
 }
 
-export const UNREADABLE = 'Changed, removed or unreadable on this device.'
+export const UNREADABLE = 'Changed, deleted or unreadable on this device.'
 
 /** Creates the upload item for a file. */
 export function itemOf(path: string, file: File): UploadItem {
