@@ -76,6 +76,8 @@ const FACADE = '\0facade:'
 /** The only files of ours that are imported for their side effects. */
 const POLYFILL = /polyfill\.[jt]s$/
 
+const SOURCE_MAP = '\n//# sourceMappingURL='
+
 const TARGET = 'node20.19'
 const OUTPUT = {
   bundle: true,
@@ -147,6 +149,7 @@ async function splitIntoChunks({ root, out, define }) {
     strict: true,
     chunkFileNames: '[name].js',
     dynamicImportInCjs: false,
+    comments: { legal: false, jsdoc: false },
     sourcemap: 'inline',
     sourcemapExcludeSources: true,
   })
@@ -237,7 +240,8 @@ function chunkOf(chunks, path) {
 
 /** Returns the CommonJS bundles and their source maps. */
 async function joinChunks(chunks, homes, out) {
-  const buildId = hashOf(chunks.map(({ code }) => code).join())
+  // Without the source maps, so that a change of comments leaves the bundles as they are.
+  const buildId = hashOf(chunks.map(({ code }) => code.split(SOURCE_MAP)[0]).join())
   const codes = new Map(chunks.map(({ name, code }) => [name, code]))
   const importFrom = (bundleName, name) =>
     `module.exports = require('./${bundleName}.cjs').chunk('${name}', '${buildId}')`
